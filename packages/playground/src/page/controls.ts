@@ -4,7 +4,8 @@
 
 import { type Attributes, h, type View, valueOf } from "@quorate/dashboard/dom";
 import type { Fault } from "@quorate/sim";
-import { aheadUs, faultLabel, horizonUs, timeLine } from "./pictures.ts";
+import { describeCuts, faultLabel } from "./event-descriptions.ts";
+import { aheadUs, horizonUs, timeLine } from "./pictures.ts";
 import type { Player } from "./player.ts";
 import type { FaultSpan } from "./recording.ts";
 import { call, named, type UntimedFault } from "./run.ts";

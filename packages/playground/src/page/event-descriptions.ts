@@ -35,7 +35,13 @@ export function describeEvent(observation: Observation, nameOf: (node: NodeId) =
       const list = (what: string, ids: readonly NodeId[]): string =>
         ids.length === 0 ? "" : `${what} ${ids.map(nameOf).toSorted().join(" ")}`;
       return by === "entry"
-        ? `${list("voters are", config.voters)}${list(", jointly with", config.votersOutgoing)}${list("; learners:", config.learners)}`
+        ? `${name} applies a configuration: ${list("voters are", config.voters)}${list(", jointly with", config.votersOutgoing)}${list("; learners:", config.learners)}`
+        : null;
+    }
+    case "ways": {
+      const cuts = observation.ways.map((way) => way.map(nameOf).join(">"));
+      return observation.isCut === true && cuts.length > 0
+        ? `the network ${observation.on ? "is partitioned" : "heals"}: ${describeCuts(cuts)}`
         : null;
     }
     case "command-answered":
@@ -60,4 +66,50 @@ function actionOf(event: RaftEvent): string | null {
   if (event.kind !== "role-changed" || event.role === Role.follower) return null;
   if (event.role === Role.preCandidate) return "times out and starts a pre-vote";
   return `${event.role === Role.leader ? "becomes the leader" : "requests votes"} in term ${event.term}`;
+}
+
+/** Blocked links, each given as `a>b`: `a b | c` if both directions are blocked, and `a b → c` if one is. */
+export function describeCuts(cuts: readonly string[]): string {
+  const links = [...new Set(cuts)].toSorted().map((cut) => cut.split(">"));
+  const sendersByTargets = new Map<string, string>();
+  for (const sender of new Set(links.map(([from = ""]) => from))) {
+    const targets = links.flatMap(([from, to]) => (from === sender ? [to] : [])).join(" ");
+    sendersByTargets.set(targets, `${sendersByTargets.get(targets) ?? ""} ${sender}`.trim());
+  }
+  return [...sendersByTargets]
+    .flatMap(([targets, senders]) => {
+      if (sendersByTargets.get(senders) !== targets) return [`${senders} → ${targets}`];
+      return senders < targets ? [`${senders} | ${targets}`] : [];
+    })
+    .join(", ");
+}
+
+/** The effects of these faults are events, which also name the members. */
+const faultsWithEvents: ReadonlySet<string> = new Set([
+  "pod-failure",
+  "pod-kill",
+  "x-event-loop-pause",
+  "network-partition",
+  "x-link-cut",
+  "x-custom",
+]);
+
+/** Null if the fault's effects describe it. */
+export function describeFault(kind: string, isBeginning: boolean): string | null {
+  return faultsWithEvents.has(kind)
+    ? null
+    : `a fault ${isBeginning ? "begins" : "ends"}: ${faultLabel(kind)}`;
+}
+
+const faultLabels: Readonly<Record<string, string>> = {
+  "pod-failure": "killed",
+  "pod-kill": "killed",
+  "x-event-loop-pause": "paused",
+  "io-latency": "slow disk",
+  "x-link-cut": "blocked link",
+};
+
+/** The display name of a kind of fault. */
+export function faultLabel(kind: string): string {
+  return faultLabels[kind] ?? kind.replace(/^(?:x|network)-/, "").replaceAll("-", " ");
 }

@@ -9,7 +9,7 @@ import { button, memberControls, timeControls } from "./controls.ts";
 import { firstScenario, readLink, scenarioBytesMax, writeLink } from "./link.ts";
 import { legend, logs, stage } from "./pictures.ts";
 import { Player } from "./player.ts";
-import { countUntil, lastUntil } from "./recording.ts";
+import { countUntil, type EventLine, lastUntil } from "./recording.ts";
 import { freePlan, type Tour, tours } from "./tours.ts";
 
 /** docs/what-happens-when.md; the build puts it here. */
@@ -18,13 +18,13 @@ declare const guideText: string;
 /** During playback, everything except members and messages is redrawn at this interval. */
 const calmMs = 100;
 const frameMsMax = 100;
-const eventLinesMax = 40;
 
 const meta = (name: string): string | undefined =>
   document.querySelector<HTMLMetaElement>(`meta[name=${name}]`)?.content;
 const version = meta("version") ?? "";
 const mayMove = !matchMedia("(prefers-reduced-motion: reduce)").matches;
 const player = new Player(redraw);
+const lineViews = new WeakMap<EventLine, View>();
 let isFrameAsked = false;
 let lastFrameMs = 0;
 let calm: { readonly atMs: number; readonly top: Child; readonly side: View; readonly time: View } | null =
@@ -185,10 +185,18 @@ function guide({ title, name }: Tour): View {
   return h("details", { key: name }, h("summary", {}, "Read more in the manual"), blocks);
 }
 
+/** A long run has thousands of lines. Each keeps its view, so that it is drawn only once. */
+function eventLine(line: EventLine, place: number): View {
+  const view =
+    lineViews.get(line) ??
+    h("li", { key: `${place}` }, h("code", {}, (line.atUs / 1e6).toFixed(3)), " ", line.text);
+  lineViews.set(line, view);
+  return view;
+}
+
 function side(): View {
   const { lines } = player.run.recording;
-  const count = countUntil(lines, player.atUs);
-  const story = lines.slice(Math.max(0, count - eventLinesMax), count).toReversed();
+  const story = lines.slice(0, countUntil(lines, player.atUs)).map(eventLine).toReversed();
   return h(
     "div",
     { class: "side" },
@@ -199,15 +207,7 @@ function side(): View {
       h("h2", {}, "Logs", h("small", {}, "by term · filled: committed · dashed: not on disk yet")),
       logs(player),
     ),
-    h(
-      "section",
-      { class: "story" },
-      h(
-        "ol",
-        { tabindex: 0, "aria-label": "Events, newest first" },
-        story.map(({ atUs, text }) => h("li", {}, h("code", {}, (atUs / 1e6).toFixed(3)), " ", text)),
-      ),
-    ),
+    h("section", { class: "story" }, h("ol", { tabindex: 0, "aria-label": "Events, newest first" }, story)),
   );
 }
 

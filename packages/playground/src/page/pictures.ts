@@ -4,6 +4,7 @@
  */
 
 import { type Child, h, type View } from "@quorate/dashboard/dom";
+import { faultLabel } from "./event-descriptions.ts";
 import type { Player } from "./player.ts";
 import type { Flight, MemberFrame } from "./recording.ts";
 
@@ -217,17 +218,4 @@ export function timeLine(player: Player): View {
       .map(({ atUs, untilUs, kind }) => bar(tracks.length, atUs, untilUs, "fault", faultLabel(kind))),
     h("line", { x1: percent(player.atUs), x2: percent(player.atUs), y1: 0, y2: "100%" }),
   );
-}
-
-const faultLabels: Readonly<Record<string, string>> = {
-  "pod-failure": "killed",
-  "pod-kill": "killed",
-  "x-event-loop-pause": "paused",
-  "io-latency": "slow disk",
-  "x-link-cut": "blocked link",
-};
-
-/** The display name of a kind of fault. */
-export function faultLabel(kind: string): string {
-  return faultLabels[kind] ?? kind.replace(/^(?:x|network)-/, "").replaceAll("-", " ");
 }

@@ -6,9 +6,12 @@
 import { MessageType, type NodeId, roleName } from "@quorate/raft";
 import type { Machine, Observation, Simulation } from "@quorate/sim";
 import { decodeMessage, type Envelope } from "@quorate/transport";
-import { describeEvent } from "./event-descriptions.ts";
+import { describeEvent, describeFault } from "./event-descriptions.ts";
 
 type Timed = { readonly atUs: number };
+
+/** A line of the list of events. */
+export type EventLine = Timed & { readonly text: string };
 
 /** The end of a log: the terms of its last entries. */
 export type LogEnd = { readonly lastIndex: number; readonly terms: readonly number[] };
@@ -90,7 +93,7 @@ export function lastUntil<Item extends Timed>(list: readonly Item[], atUs: numbe
 
 export class Recording {
   readonly faults: FaultSpan[] = [];
-  readonly lines: (Timed & { readonly text: string })[] = [];
+  readonly lines: EventLine[] = [];
   /** Each moment at which something happened, with the hash of the run up to its end. */
   readonly moments: (Timed & { hash: number })[] = [];
   /** The entry that a violated invariant concerns, if any. */
@@ -145,7 +148,7 @@ export class Recording {
     const machine = world.machine(node);
     if (machine !== undefined && changesPose.has(kind)) this.pose(machine, changesLog.has(kind));
     const text = describeEvent(observation, (id) => world.nameOf(id));
-    if (text !== null && text !== this.lines.at(-1)?.text) this.lines.push({ atUs, text });
+    if (text !== null) this.lines.push({ atUs, text });
     this.takeFault(observation);
     if (referee.verdict === null) return;
     this.isOver = true;
@@ -160,6 +163,8 @@ export class Recording {
       const { id, what: kind, on } = observation;
       if (on) this.faults.push({ id, kind, atUs, untilUs: Number.POSITIVE_INFINITY, cuts: [], victims: [] });
       else for (const span of this.faults) if (span.id === id) span.untilUs = atUs;
+      const text = describeFault(this.faults.findLast((span) => span.id === id)?.kind ?? kind, on);
+      if (text !== null) this.lines.push({ atUs, text });
     }
     // A fault's effects are observed at the moment it begins.
     const span = this.faults.at(-1);
