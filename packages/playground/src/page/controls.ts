@@ -1,5 +1,5 @@
 /**
- * The playground's controls: playback, and the actions on the selected member.
+ * The playground's controls: playback, and the actions on the selected member and on the network.
  */
 
 import { type Attributes, h, type View, valueOf } from "@quorate/dashboard/dom";
@@ -105,10 +105,11 @@ export function memberControls(player: Player): View {
     .faultsAt(atUs)
     .filter((span) => plannedOf(span)?.when === undefined && plannedOf(span)?.durationMs !== 1);
   const toggle = (begin: string, end: string, action: UntimedFault, more: Attributes = {}): View => {
-    const isIt = (span: FaultSpan): boolean =>
-      action.kind === "x-link-cut"
-        ? span.cuts.join() === action.links.join()
-        : faultLabel(span.kind) === faultLabel(action.kind) && whom(span).includes(chosen);
+    const isIt = (span: FaultSpan): boolean => {
+      if (action.kind === "x-link-cut") return span.cuts.join() === action.links.join();
+      if (action.kind === "network-partition") return separates(span, [chosen]);
+      return faultLabel(span.kind) === faultLabel(action.kind) && whom(span).includes(chosen);
+    };
     const found = active.find(isIt);
     return found === undefined
       ? button(begin, () => player.act(action), more)
@@ -146,12 +147,13 @@ export function memberControls(player: Player): View {
       { class: "row links", role: "group", "aria-label": "Block or restore one direction of a link" },
       others.map(({ name }) => [link(chosen, name), link(name, chosen)]),
     ),
+    partitionControls(player, active),
     active.length > 0 &&
       h(
         "div",
         { class: "row" },
         active.map((span) => {
-          const text = `${faultLabel(span.kind)} ${(span.kind === "x-link-cut" ? span.cuts : whom(span)).join(" ")}`;
+          const text = `${faultLabel(span.kind)} ${span.cuts.length > 0 ? describeCuts(span.cuts) : whom(span).join(" ")}`;
           return button(`${text} ✕`, () => player.mend(span.id), {
             key: span.id,
             class: "chip on",
@@ -159,5 +161,40 @@ export function memberControls(player: Player): View {
           });
         }),
       ),
+  );
+}
+
+/** Whether a fault partitions exactly this group from the other members. */
+function separates({ kind, cuts }: FaultSpan, group: readonly string[]): boolean {
+  return kind === "network-partition" && describeCuts(cuts).split(" | ").includes(group.toSorted().join(" "));
+}
+
+function partitionControls(player: Player, active: readonly FaultSpan[]): View {
+  const names = player.run.recording.membersAt(player.atUs).map(({ name }) => name);
+  const group = names.filter((name) => player.group.includes(name));
+  const blocking = active.filter(({ cuts }) => cuts.length > 0);
+  const flip = (name: string): void =>
+    player.set({
+      group: player.group.includes(name)
+        ? player.group.filter((one) => one !== name)
+        : [...player.group, name],
+    });
+  const partition = (): void =>
+    player.act({ kind: "network-partition", direction: "both", selector: named(...group), durationMs: null });
+  return h(
+    "div",
+    { class: "row group", role: "group", "aria-label": "Partition a group from the other members" },
+    "Group",
+    names.map((name) =>
+      button(name, () => flip(name), { class: "chip", "aria-pressed": `${group.includes(name)}` }),
+    ),
+    button("Partition", partition, {
+      title: "Separate the group from the other members",
+      disabled: [0, names.length].includes(group.length) || blocking.some((span) => separates(span, group)),
+    }),
+    button("Heal", () => player.mend(...blocking.map(({ id }) => id)), {
+      title: "End all partitions, and restore all links",
+      disabled: blocking.length === 0,
+    }),
   );
 }

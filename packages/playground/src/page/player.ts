@@ -23,6 +23,8 @@ export class Player {
   speed = 0.05;
   /** The selected member, which the buttons act on. */
   chosen = "a";
+  /** The members that the next partition separates from the others. */
+  group: readonly string[] = [];
   /** Feedback on the user's last action. */
   notice = "";
   private readonly onChange: () => void;
@@ -42,7 +44,9 @@ export class Player {
   }
 
   /** Makes a change that needs no simulation. */
-  set(changes: Partial<Pick<Player, "branch" | "isPlaying" | "speed" | "chosen" | "notice">>): void {
+  set(
+    changes: Partial<Pick<Player, "branch" | "isPlaying" | "speed" | "chosen" | "group" | "notice">>,
+  ): void {
     Object.assign(this, changes);
     this.onChange();
   }
@@ -51,7 +55,7 @@ export class Player {
   open(plan: Plan, atUs: number, tour: Tour | null = null): Promise<void> {
     const branch = { title: "original", run: new Run(plan), tour, atUs: 0 };
     this.branches = [branch];
-    this.set({ branch, isPlaying: false, notice: "", chosen: "a" });
+    this.set({ branch, isPlaying: false, notice: "", chosen: "a", group: [] });
     return this.seek(atUs);
   }
 
@@ -90,8 +94,10 @@ export class Player {
     this.meddle((run) => run.act(action));
   }
 
-  mend(id: string): void {
-    this.meddle((run) => run.mend(id));
+  mend(...ids: readonly string[]): void {
+    this.meddle(async (run) => {
+      for (const id of ids) await run.mend(id);
+    });
   }
 
   /** An action in the past, or on a tour, creates a fork and leaves the original run unchanged. */
