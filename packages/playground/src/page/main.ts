@@ -9,7 +9,7 @@ import { button, memberControls, timeControls } from "./controls.ts";
 import { firstScenario, readLink, scenarioBytesMax, writeLink } from "./link.ts";
 import { legend, logs, stage } from "./pictures.ts";
 import { Player } from "./player.ts";
-import { countUntil, type EventLine, lastUntil } from "./recording.ts";
+import { countUntil, type EventLine } from "./recording.ts";
 import { freePlan, type Tour, tours } from "./tours.ts";
 
 /** docs/what-happens-when.md; the build puts it here. */
@@ -143,9 +143,8 @@ function top(): Child {
 }
 
 function caption(): Child {
-  const { run, atUs, notice, branch } = player;
-  const verdict = atUs === run.reachedUs ? run.verdict : null;
-  const told = lastUntil(branch.tour?.captions ?? [], atUs)?.text;
+  const { run, notice, caption: told } = player;
+  const verdict = player.isAtEnd ? run.verdict : null;
   const usual =
     run.plan.name === freePlan.name
       ? "Send a write, kill the leader or block a link. Drag the timeline back to try something else."

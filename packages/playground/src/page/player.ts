@@ -4,7 +4,7 @@
  */
 
 import type { Plan } from "@quorate/sim";
-import { countUntil } from "./recording.ts";
+import { countUntil, lastUntil } from "./recording.ts";
 import { Run, type UntimedFault } from "./run.ts";
 import { freePlan, type Tour } from "./tours.ts";
 
@@ -41,6 +41,17 @@ export class Player {
 
   get atUs(): number {
     return this.branch.atUs;
+  }
+
+  /** Whether the run has finished, and its last moment is shown. */
+  get isAtEnd(): boolean {
+    return this.run.verdict !== null && this.atUs === this.run.reachedUs;
+  }
+
+  /** The tour's caption for this moment. A run that a violation ends early ends with the last caption. */
+  get caption(): string | undefined {
+    return lastUntil(this.branch.tour?.captions ?? [], this.isAtEnd ? Number.POSITIVE_INFINITY : this.atUs)
+      ?.text;
   }
 
   /** Makes a change that needs no simulation. */
