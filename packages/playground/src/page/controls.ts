@@ -34,7 +34,7 @@ export function timeControls(player: Player): View {
     h(
       "div",
       { class: "row" },
-      button(isPlaying ? "Pause" : "Run", () => player.set({ isPlaying: !player.isPlaying }), {
+      button(isPlaying ? "Pause" : "Run", () => player.toggle(), {
         class: "main",
         title: "Space",
       }),

@@ -228,12 +228,15 @@ function frame(nowMs: number): void {
   if (player.isPlaying) redraw();
 }
 
+// The space bar pauses wherever the focus is, because a click leaves the focus on its button. Enter presses buttons.
 addEventListener("keydown", (event) => {
-  const { key, target, altKey, ctrlKey, metaKey } = event;
-  const isIn = (selector: string): boolean => target instanceof Element && target.matches(selector);
-  if (altKey || ctrlKey || metaKey || isIn("input, select")) return;
-  if (key === " " && !isIn("button, summary")) player.set({ isPlaying: !player.isPlaying });
-  else if (key === "ArrowLeft" || key === "ArrowRight") player.step(key === "ArrowLeft" ? -1 : 1);
+  const { key, target, altKey, ctrlKey, metaKey, repeat } = event;
+  if (altKey || ctrlKey || metaKey) return;
+  const usesArrows = target instanceof Element && target.matches("input, select");
+  if (key === " ") {
+    if (!repeat) player.toggle();
+  } else if (!usesArrows && (key === "ArrowLeft" || key === "ArrowRight"))
+    player.step(key === "ArrowLeft" ? -1 : 1);
   else return;
   event.preventDefault();
 });

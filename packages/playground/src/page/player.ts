@@ -74,6 +74,12 @@ export class Player {
     return this.inTurn(() => this.goTo(atUs));
   }
 
+  /** Pauses or continues. A finished run starts again. */
+  toggle(): void {
+    if (this.isAtEnd) this.branch.atUs = 0;
+    this.set({ isPlaying: !this.isPlaying });
+  }
+
   /** Real time has passed. A simulation that cannot keep up is shown more slowly. */
   pass(realMs: number): void {
     if (!this.isPlaying || this.waiting > 0) return;
