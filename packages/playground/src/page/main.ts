@@ -6,10 +6,11 @@ import { type Child, draw, h, type View } from "@quorate/dashboard/dom";
 import { errorMessage } from "@quorate/foundation";
 import { checkerTitles, describeVerdict, swarmPlan } from "@quorate/sim";
 import { button, memberControls, timeControls } from "./controls.ts";
-import { firstScenario, readLink, scenarioBytesMax, writeLink } from "./link.ts";
+import { firstScenario, readLink, scenarioBytesMax } from "./link.ts";
 import { legend, logs, stage } from "./pictures.ts";
 import { Player } from "./player.ts";
 import { countUntil, type EventLine } from "./recording.ts";
+import { share } from "./share.ts";
 import { freePlan, type Tour, tours } from "./tours.ts";
 
 /** docs/what-happens-when.md; the build puts it here. */
@@ -33,7 +34,7 @@ let calm: { readonly atMs: number; readonly top: Child; readonly side: View; rea
 // --- opening a run
 
 async function openAddress(): Promise<void> {
-  const fields = new URLSearchParams(location.hash.slice(1));
+  const fields = new URLSearchParams(location.hash.slice(1) || decodeURIComponent(meta("moment") ?? ""));
   const [seed, own] = [fields.get("seed"), meta("run")];
   if (fields.has("run")) return openLink(fields);
   if (location.hash === "" && own !== undefined) return openScenario(decodeURIComponent(own));
@@ -83,21 +84,10 @@ async function openFile(input: HTMLInputElement): Promise<void> {
   }
 }
 
-async function share(): Promise<void> {
+async function shareMoment(): Promise<void> {
   player.set({ isPlaying: false });
   const { run, atUs } = player;
-  history.replaceState(
-    null,
-    "",
-    `#${await writeLink({ version, plan: run.plan, atUs, hash: run.recording.hashAt(atUs) })}`,
-  );
-  player.set({ notice: "The address of this page now links to this moment." });
-  try {
-    await navigator.clipboard.writeText(location.href);
-    player.set({ notice: "Copied a link to this moment." });
-  } catch {
-    // The clipboard is unavailable; the link is still in the address bar.
-  }
+  player.set({ notice: await share({ version, plan: run.plan, atUs, hash: run.recording.hashAt(atUs) }) });
 }
 
 function attempt(work: Promise<void>): void {
@@ -130,7 +120,7 @@ function top(): Child {
           onchange: (event) => attempt(openFile(event.currentTarget as HTMLInputElement)),
         }),
       ),
-      button("Share", () => attempt(share())),
+      button("Share", () => attempt(shareMoment())),
     ),
     h(
       "nav",
