@@ -75,7 +75,7 @@ function printTrace(atMs: number, source: string, text: string): void {
 /** The line that explains why `--trace` prints nothing for a plan, if that is so. */
 export function missingTrace({ trace }: SimOptions, { workload }: Plan): readonly string[] {
   return trace === true && workload.kind !== "stack"
-    ? ["no trace: this is a core-only run; use --logs or --open"]
+    ? [`no trace: this is a core-only run; use --logs or ${workload.kind === "kv" ? "--open" : "--report"}`]
     : [];
 }
 

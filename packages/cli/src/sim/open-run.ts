@@ -6,13 +6,13 @@ import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { errorMessage, shellWord } from "@quorate/foundation";
 import { playgroundWith } from "@quorate/playground";
 import {
-  type Experiment,
-  makeExperiment,
   type Plan,
   runPlan,
   type Scenario,
+  Simulation,
   scenarioOfFailure,
   writeScenario,
 } from "@quorate/sim";
@@ -20,18 +20,15 @@ import { failure, usageError } from "../command-error.ts";
 import { writeText } from "../file-arguments.ts";
 import { loadExperiment, makeCampaignOptions } from "./experiment.ts";
 import { loadScenarios } from "./run-scenarios.ts";
-import { isWholeStack, moduleFlags, type SimOptions } from "./sim-options.ts";
+import { isReadOnce, otherView, programName } from "./run-views.ts";
+import { moduleFlags, replayFlags, type SimOptions } from "./sim-options.ts";
 import { print } from "./sim-session.ts";
 
 /** Writes and opens the page, and returns the exit code. */
 export async function openRun(source: string, options: SimOptions): Promise<number> {
-  if (moduleFlags(options) !== "")
-    throw usageError("--open shows Quorate's store: leave out --state-machine, --workload and --plugin");
-  if (isWholeStack(options.flavour))
-    throw usageError(
-      `--open cannot show whole-stack runs; use --seed N --flavour ${options.flavour} --trace`,
-    );
-  const scenario = await find(source, options);
+  const scenario = /^\d{1,15}$/.test(source)
+    ? await ofSeed(source, options)
+    : await ofScenario(source, options);
   const path = resolve(options.out, `run-${scenario.plan.name.replaceAll(/[^\w-]+/g, "-")}.html`);
   const page = await playgroundWith(writeScenario(scenario));
   try {
@@ -54,23 +51,41 @@ export async function openRun(source: string, options: SimOptions): Promise<numb
   return 0;
 }
 
-/** Uses the first plan of a file that has several. A failing seed is opened at the time of its failure. */
-async function find(source: string, options: SimOptions): Promise<Scenario> {
-  const experiment = makeExperiment();
-  if (!/^\d{1,15}$/.test(source)) {
-    const [first] = await loadScenarios(source, experiment);
-    if (first === undefined) throw usageError(`${source} has no plan; give values for its parameters`);
-    return first;
-  }
-  const planOf = (from: Experiment): Plan =>
-    makeCampaignOptions({ options, experiment: from, takeStrays: () => [] }).makePlan(Number(source));
-  const { kind } = planOf(await loadExperiment(options)).workload;
-  if (kind === "stack" || kind === "typed")
-    process.stderr.write(
-      `This opens the core-only run of seed ${source}. The page cannot show its ${kind === "stack" ? "whole-stack" : "typed-machine"} run: use --seed ${source} ${kind === "stack" ? "--trace" : "--logs DIR"}.\n`,
-    );
-  const plan = planOf(experiment);
+/** The run of `--seed`. A failing seed is opened at the time of its failure. */
+async function ofSeed(seed: string, options: SimOptions): Promise<Scenario> {
+  const experiment = await loadExperiment(options);
+  const plan = makeCampaignOptions({ options, experiment, takeStrays: () => [] }).makePlan(Number(seed));
+  checkPlayable(plan, options, `--seed ${seed}${replayFlags(options)}`);
   const { verdict } = await runPlan(plan, experiment.run);
   const scenario = scenarioOfFailure(plan, verdict);
   return verdict.kind === "pass" ? { ...scenario, description: "" } : scenario;
+}
+
+/** The first run of `--scenario`. */
+async function ofScenario(source: string, options: SimOptions): Promise<Scenario> {
+  if (options.flavour !== undefined || options.members !== undefined)
+    throw usageError("a scenario defines its own members and faults: omit --members and --flavour");
+  const experiment = await loadExperiment({ ...options, scenario: source });
+  const [first] = await loadScenarios(source, experiment);
+  if (first === undefined) throw usageError(`${source} has no plan; give values for its parameters`);
+  const again = `--scenario ${isReadOnce(source) ? "FILE" : shellWord(source)}${moduleFlags(options)}`;
+  checkPlayable(first.plan, options, again);
+  try {
+    // The page does the same, and has no plugins.
+    void new Simulation(first.plan, experiment.run);
+  } catch (error) {
+    throw usageError(
+      `${source}: ${errorMessage(error)}; correct the file, or if it needs a plugin, run: ${programName()} sim ${again} --plugin FILE`,
+    );
+  }
+  return first;
+}
+
+/** `again`: the flags that select the same run. */
+function checkPlayable(plan: Plan, options: SimOptions, again: string): void {
+  const view = otherView(plan, options);
+  if (view !== null)
+    throw usageError(
+      `--open cannot show ${view.runs}; to see this one, run: ${programName()} sim ${again} ${view.flags}`,
+    );
 }

@@ -14,7 +14,8 @@ Even seeds run the whole stack: real servers, clients and operator tools, mostly
 one feature at a time. Odd seeds run only the core, and check its internal invariants.
 --flavour stack and --flavour core choose one kind, and --flavour coordination runs the
 whole stack with only the client's coordination primitives. Only core-only runs are
-measured for --report and can be viewed with --open.
+measured for --report. --open plays core-only runs of the store; for any other run, it
+names the command that shows it.
 
 A failure report names the invariant, the member and the virtual time. The failure is
 then shrunk, and the smallest plan that still fails is saved as a scenario file.

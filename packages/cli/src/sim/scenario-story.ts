@@ -2,7 +2,6 @@
  * The account of a scenario's run for people. It goes to standard error, because programs parse standard output.
  */
 
-import { existsSync, statSync } from "node:fs";
 import { shellWord } from "@quorate/foundation";
 import {
   describeVerdict,
@@ -12,8 +11,8 @@ import {
   type Scenario,
   type World,
 } from "@quorate/sim";
-import { isStandardInput } from "../file-arguments.ts";
 import { RunTimeline } from "./run-timeline.ts";
+import { isReadOnce, otherView, programName } from "./run-views.ts";
 import { moduleFlags, type SimOptions } from "./sim-options.ts";
 
 /** The invariants that the account names, in plainer words than their titles. */
@@ -95,27 +94,20 @@ export class ScenarioStory {
   }
 }
 
-/** How to see more of the first run of `source`. The playground shows only core runs of Quorate's own store. */
+/** How to see more of the first run of `source`. */
 export function nextStep(source: string, plan: Plan, options: SimOptions, count: number): readonly string[] {
-  if (isStandardInput(source) || (existsSync(source) && statSync(source).isFIFO()))
-    return ["To see more of this run, save the scenario as a file, and run that file."];
+  if (isReadOnce(source)) return ["To see more of this run, save the scenario as a file, and run that file."];
   const sim = `${programName()} sim`;
   const again = `${sim} --scenario ${shellWord(source)}${moduleFlags(options)}`;
-  if (plan.workload.kind === "stack")
+  const view = otherView(plan, options);
+  if (view?.flags === "--trace")
     return options.trace === true ? [] : ["To see what its users and servers did:", `  ${again} --trace`];
-  if (moduleFlags(options) !== "" || plan.workload.kind === "registry")
-    return options.report === undefined ? ["To see it as a chart:", `  ${again} --report report`] : [];
+  if (view !== null)
+    return options.report === undefined ? ["To see it as a chart:", `  ${again} ${view.flags}`] : [];
   // --open takes a number for a seed.
   const word = shellWord(/^\d+$/.test(source) ? `./${source}` : source);
   return [
     `To step through ${count === 1 ? "this" : "the first"} run in the playground:`,
     `  ${sim} --open ${word}`,
   ];
-}
-
-/** How the user's shell can start this program. npm and npx put it on the PATH only while they run it. */
-function programName(): string {
-  const { npm_command: command, npm_lifecycle_event: script, npm_package_name: project } = process.env;
-  if (project === "quorate" && (script === "quorate" || script === "sim")) return "npm run quorate --";
-  return command === undefined ? "quorate" : "npx quorate";
 }

@@ -40,8 +40,10 @@ export async function readLink(fields: URLSearchParams): Promise<Shared> {
 /** @throws Error */
 export function firstScenario(text: string): Scenario {
   const [first] = parseScenarios(text);
-  if (first === undefined || ["machine", "typed"].includes(first.plan.workload.kind))
-    throw new Error("This scenario does not use Quorate's key-value store. Run it with quorate sim.");
+  if (first === undefined || first.plan.workload.kind !== "kv")
+    throw new Error(
+      "This page plays only core runs of the key-value store. Use quorate sim --scenario FILE.",
+    );
   return first;
 }
 

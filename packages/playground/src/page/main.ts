@@ -65,7 +65,7 @@ async function openScenario(text: string): Promise<void> {
   else if (player.run.verdict?.kind === "pass")
     player.set({
       notice:
-        "This run does not fail with the code in this page. Open it with quorate sim --open on the machine where it failed.",
+        "This run does not fail with the code in this page. Replay it where it failed, with the command that its failure report names.",
     });
 }
 

@@ -4,5 +4,7 @@
 
 /** @throws RangeError always */
 export function makeRegistrySubject(): never {
-  throw new RangeError("This run uses the service registry, which needs Node. Run it with quorate sim.");
+  throw new RangeError(
+    "This run uses the service registry, which needs Node. Use quorate sim --seed N --flavour core, or --scenario FILE.",
+  );
 }
