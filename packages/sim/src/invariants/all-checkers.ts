@@ -12,12 +12,7 @@ import { makeU1 } from "./maintenance.ts";
 import { makeC1, makeC2, makeC3, makeC4 } from "./membership.ts";
 import { makeA1, makeA2 } from "./permissions.ts";
 import { makeR1, makeR2, makeR3 } from "./reads.ts";
-import { makeG3, makeG4, makeG5, makeG6, makeG11, makeG12 } from "./registry-health.ts";
-import { makeG16 } from "./registry-hosts.ts";
-import { makeG18, makeG19 } from "./registry-incarnations.ts";
-import { makeG13, makeG14, makeG15 } from "./registry-operations.ts";
-import { makeG1, makeG2, makeG7, makeG8, makeG10 } from "./registry-records.ts";
-import { makeG9, makeG17, makeG20 } from "./registry-roles.ts";
+import { registryCheckers } from "./registry-checkers.ts";
 import { makeS2, makeS3, makeS5, makeS6, makeS13, makeS16 } from "./replication.ts";
 import { makeM1, makeM2 } from "./revisions.ts";
 import { makeK3 } from "./sessions.ts";
@@ -48,13 +43,6 @@ const clientCheckers: readonly MakeChecker[] = [
 
 /** The progress that a healed majority must make. These checkers ignore everything before `liveness-begun`. */
 const livenessCheckers: readonly MakeChecker[] = [makeV1, makeV2, makeV3, makeV4, makeV5, makeV6];
-
-/** The registry's guarantees to instances and to their callers. */
-const registryCheckers: readonly MakeChecker[] = [
-  ...[makeG1, makeG2, makeG3, makeG4, makeG5, makeG6],
-  ...[makeG7, makeG8, makeG9, makeG10, makeG11, makeG12],
-  ...[makeG13, makeG14, makeG15, makeG16, makeG17, makeG18, makeG19, makeG20],
-];
 
 /** Groups by the part of the system that breaks them. */
 export const checkerGroups: Readonly<Record<string, readonly MakeChecker[]>> = {

@@ -1,6 +1,10 @@
 /**
- * Replaces registry-subject.ts in a browser bundle (the `browser` field of package.json): the registry's server and clients need Node.
+ * Replaces registry-subject.ts and registry-checkers.ts in a browser bundle (the `browser` field of package.json): the registry's
+ * server and clients need Node.
  */
+
+/** Without a registry, there is nothing for them to check. */
+export const registryCheckers: readonly never[] = [];
 
 /** @throws RangeError always */
 export function makeRegistrySubject(): never {
