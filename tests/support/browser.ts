@@ -150,6 +150,19 @@ export class Browser {
     await this.send("Input.insertText", { text });
   }
 
+  /** Presses and releases a key, as a keyboard does. */
+  async key(key: " " | "Enter" | "Tab"): Promise<void> {
+    const code = { " ": 32, Enter: 13, Tab: 9 }[key];
+    const event = { key, windowsVirtualKeyCode: code };
+    await this.send("Input.dispatchKeyEvent", { ...event, type: "keyDown", text: String.fromCharCode(code) });
+    await this.send("Input.dispatchKeyEvent", { ...event, type: "keyUp" });
+  }
+
+  /** Saves downloads in a folder. */
+  async downloadTo(downloadPath: string): Promise<void> {
+    await this.send("Page.setDownloadBehavior", { behavior: "allow", downloadPath });
+  }
+
   /** Takes a screenshot of the full page or of the viewport. */
   async picture(isWhole = true, format: "png" | "webp" = "png"): Promise<Buffer> {
     const options = { format, captureBeyondViewport: isWhole, ...(format === "webp" ? { quality: 80 } : {}) };

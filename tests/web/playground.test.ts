@@ -1,13 +1,19 @@
-/** The playground in a browser. If QUORATE_PICTURES is set, a screenshot of each step is saved in that folder. */
+/**
+ * The playground in a browser. If QUORATE_PICTURES is set, a screenshot of each step is saved in that folder, and so is the
+ * manual's playground.webp.
+ */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { scenarioOfFailure, swarmPlan, writeScenario } from "@quorate/sim";
-import { scratch } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
 import { playgroundWithBug } from "./page-with-bug.ts";
@@ -23,6 +29,7 @@ describe("the playground", { skip: noChromium }, () => {
     }).trim();
     browser = await Browser.start();
     await browser.resize({ width: 1280, height: 860 });
+    await browser.downloadTo(folder);
   });
   after(async () => {
     await browser.stop();
@@ -34,9 +41,10 @@ describe("the playground", { skip: noChromium }, () => {
     await browser.open(url);
     await browser.sees(/Quorate/, "h1");
   }
-  async function picture(name: string): Promise<void> {
+  async function picture(name: string, format: "png" | "webp" = "png"): Promise<void> {
     const pictures = process.env["QUORATE_PICTURES"];
-    if (pictures !== undefined) writeFileSync(join(pictures, `${name}.png`), await browser.picture());
+    if (pictures !== undefined)
+      writeFileSync(join(pictures, `${name}.${format}`), await browser.picture(true, format));
   }
   /** Seeks to a time within the first 2.5 s, and returns the state hash. */
   async function scrubTo(seconds: number): Promise<string> {
@@ -56,7 +64,23 @@ describe("the playground", { skip: noChromium }, () => {
     browser.evaluate(`{ const chosen = new DataTransfer(); chosen.items.add(new File([${JSON.stringify(text)}], "${name}"));
       Object.assign(document.querySelector("[type=file]"), { files: chosen.files }).dispatchEvent(new Event("change")); }`);
 
-  test("runs, elects after a kill, rewinds, forks, and reopens the run from its link", async () => {
+  /** Returns the address of the downloaded file, which must not tell where the page was. */
+  async function shareAsFile(): Promise<string> {
+    await browser.press(/^Share/);
+    const [name = ""] = /\S+\.html/.exec(await browser.sees(/Send the downloaded file/, ".caption")) ?? [];
+    const path = join(folder, name);
+    await until(() => existsSync(path) && readFileSync(path, "utf8").endsWith("</html>"));
+    assert.ok(!decodeURIComponent(readFileSync(path, "utf8").split("<title>")[0] ?? "").includes(folder));
+    return pathToFileURL(path).href;
+  }
+  const focus = (selector: string) => browser.evaluate(`document.querySelector('${selector}').focus()`);
+  async function openPaused(): Promise<void> {
+    await openAnew(`${address}#tour=none`);
+    await browser.sees(/Pause/, ".main");
+    await scrubTo(0.8);
+  }
+
+  test("runs, elects after a kill, rewinds, forks, and reopens the run from its shared file", async () => {
     await openAnew(`${address}#tour=none`);
     await browser.sees(/e becomes the leader in term 2/, ".story");
     const hash = await scrubTo(0.6);
@@ -70,6 +94,7 @@ describe("the playground", { skip: noChromium }, () => {
     await scrubTo(1.5);
     assert.match(await members(), /leader in term 3.*e: down/);
     await picture("3-election");
+    await picture("playground", "webp");
     assert.equal(await scrubTo(0.6), hash);
     assert.match(await members(), /e: leader in term 2/);
     await picture("4-back");
@@ -80,9 +105,7 @@ describe("the playground", { skip: noChromium }, () => {
     const shown = [await members(), await browser.text(".logs")];
     assert.match(await members(), /e: leader in term 2/);
     await picture("5-fork");
-    await browser.press(/^Share/);
-    await browser.sees(/to this moment/, ".caption");
-    await openAnew(await browser.evaluate<string>("location.href"));
+    await openAnew(await shareAsFile());
     await browser.sees(/1\.500 s/, ".clock");
     assert.deepEqual(
       [await browser.text("#hash"), await members(), await browser.text(".logs")],
@@ -92,6 +115,81 @@ describe("the playground", { skip: noChromium }, () => {
     assert.deepEqual(browser.complaints, []);
   });
 
+  test("shares a link from a host, and a file from a loopback address and from a shared file", async (context) => {
+    const server = createServer((_request, response) => response.end(readFileSync(new URL(address))));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    context.after(() => server.close().closeAllConnections());
+    const { port } = server.address() as AddressInfo;
+    await openAnew(`http://playground.test:${port}/#tour=election`);
+    await browser.sees(/Pause/, ".main");
+    const hash = await scrubTo(1.2);
+    await browser.press(/^Share/);
+    await browser.sees(/links? to this moment/, ".caption");
+    const link = await browser.evaluate<string>("location.href");
+    assert.ok(link.startsWith(`http://playground.test:${port}/#v=`), link);
+    await openAnew(link.replace("playground.test", "127.0.0.1"));
+    await browser.sees(new RegExp(`1.200 s ${hash}`), ".clock");
+    await openAnew(await shareAsFile());
+    await browser.sees(new RegExp(`1.200 s ${hash}`), ".clock");
+    const later = await scrubTo(1.3);
+    await openAnew(await shareAsFile());
+    await browser.sees(new RegExp(`1.300 s ${later}`), ".clock");
+  });
+
+  test("lists each of many equal events, back to the first", async () => {
+    await openPaused();
+    for (let count = 0; count < 45; count++) await browser.press(/^Write/);
+    await scrubTo(1.5);
+    const story = await browser.text(".story");
+    assert.equal(story.match(/the write at a is acknowledged/g)?.length, 45);
+    assert.match(story, /e becomes the leader in term 2/);
+  });
+
+  test("partitions a group with one button, and heals all links with another", async () => {
+    await openPaused();
+    for (const name of [/^a$/, /^e$/]) await browser.press(name, ".group");
+    await browser.sees(/^e$/, '.group [aria-pressed="true"] ~ [aria-pressed="true"]');
+    await browser.press(/^Partition/);
+    await scrubTo(1.5);
+    assert.match(await browser.text(".story"), /the network is partitioned: a e \| b c d/);
+    assert.match(await members(), /[bcd]: leader in term 3.*e: \S+ in term 2/);
+    assert.match(await browser.text("fieldset"), /Isolate[^]*partition a e \| b c d/);
+    await browser.press(/a → e/);
+    await browser.sees(/blocked link a → e/, "fieldset");
+    await picture("9-partition");
+    await browser.press(/^Heal/);
+    await scrubTo(2.2);
+    assert.match(await browser.text(".story"), /heals: a → e[^]*heals: a e \| b c d/);
+    assert.equal((await members()).match(/in term 3/g)?.length, 5);
+  });
+
+  test("pauses on the space bar wherever the focus is, and presses a button on Enter", async () => {
+    await openPaused();
+    await focus("fieldset button:nth-child(2)");
+    await browser.key("Tab");
+    await browser.key("Enter");
+    await browser.sees(/a is killed/, ".story");
+    for (const selector of ["fieldset button:nth-child(3)", "[type=range]", "select", ".main"]) {
+      await focus(selector);
+      for (const label of [/Pause/, /Run/]) {
+        await browser.key(" ");
+        await browser.sees(label, ".main");
+      }
+    }
+    assert.match(await browser.text("fieldset"), /Restart/);
+  });
+
+  test("shows the last caption of a tour that ends with a violation, and replays it", async () => {
+    await openAnew(`${address}#tour=bad-clock`);
+    await browser.sees(/Pause/, ".main");
+    await scrubTo(1.45);
+    await browser.press(/^Run/);
+    await browser.sees(/only as reliable as the clocks[^]*Violated/, ".caption");
+    await picture("10-last-caption");
+    await browser.press(/^Run/);
+    await browser.sees(/^0\./, ".clock");
+  });
+
   test("opens the command's run, reports invalid files and links, and escapes HTML", async () => {
     await openAnew(address);
     await browser.sees(/The leader is killed and restarts/, ".caption");
@@ -99,6 +197,10 @@ describe("the playground", { skip: noChromium }, () => {
     await browser.sees(/wrong\.json: members/, ".caption");
     await openFile("odd.json", '\ufeff{"name":"x","description":"<b>bold</b>"}');
     await browser.sees(/<b>bold<\/b>/, ".caption");
+    for (const kind of ["registry", "stack"]) {
+      await openFile(`${kind}.json`, JSON.stringify({ name: "x", workload: { kind } }));
+      await browser.sees(new RegExp(`${kind}.json: .*quorate sim --scenario FILE`), ".caption");
+    }
     await browser.open(`${address}#run=eJyr`);
     await browser.sees(/truncated or damaged/, ".caption");
   });
@@ -133,13 +235,13 @@ describe("the playground", { skip: noChromium }, () => {
   });
 
   test("fits a tour on a phone screen", async () => {
-    await browser.resize({ width: 390, height: 800, isDark: true });
+    await browser.resize({ width: 375, height: 740, isDark: true });
     await openAnew(`${address}#tour=log-repair`);
     await browser.sees(/accepts three writes/, ".caption");
     await scrubTo(1.6);
     await browser.press(/Read more in the manual/);
     await browser.sees(/quorate sim --scenario diverging-follower/, "details");
-    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), 390);
+    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), 375);
     await picture("8-phone");
   });
 });

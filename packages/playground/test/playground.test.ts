@@ -6,6 +6,8 @@ import { test } from "node:test";
 import { dashboardPage } from "@quorate/dashboard";
 import { allCheckers, runPlan } from "@quorate/sim";
 import { pageOf, playgroundPage, playgroundWith } from "../src/index.ts";
+import { describeCuts } from "../src/page/event-descriptions.ts";
+import { Player } from "../src/page/player.ts";
 import { call, named, Run } from "../src/page/run.ts";
 import { freePlan, tours } from "../src/page/tours.ts";
 
@@ -15,20 +17,34 @@ const stories: Record<string, RegExp> = {
   "log-repair": /is acknowledged.*drops entries.*had no effect/,
   minority: /e steps down.*the write at [bcd] is acknowledged/,
   "old-leader-returns": /e is paused.*e resumes.*the read at e returns \w1500/,
-  "membership-change": /learners: n3.*jointly with a b c; voters are \w \w n3$/,
+  "membership-change": /learners: n3.*jointly with a b c; .*voters are \w \w n3$/,
   "bad-clock": /is acknowledged.*the read at \w returns nothing/,
 };
 const guide = readFileSync(new URL("../../../docs/what-happens-when.md", import.meta.url), "utf8");
 
-for (const { name, title, plan, captions } of tours) {
-  test(`the tour ${name} runs as described, and has a section in the manual`, async () => {
-    const run = new Run(plan);
-    await run.reach(captions.at(-1)?.atUs ?? 0);
+for (const tour of tours) {
+  const { name, title, plan, captions } = tour;
+  test(`the tour ${name} runs as described, shows each caption, and has a section in the manual`, async () => {
+    const player = new Player(() => undefined);
+    await player.open(plan, captions[0]?.atUs ?? 0, tour);
+    const shown = new Set([player.caption]);
+    for (player.toggle(); player.isPlaying; shown.add(player.caption)) await player.pass(100);
+    assert.deepEqual(
+      [...shown],
+      captions.map(({ text }) => text),
+    );
+    const { run } = player;
     assert.match(run.recording.lines.map(({ text }) => text).join("; "), stories[name] ?? assert.fail(name));
     assert.equal(run.verdict?.kind, name === "bad-clock" ? "violation" : undefined);
     assert.ok(guide.includes(`\n## ${title}\n`));
   });
 }
+
+test("blocked links are described by their sides and directions", () => {
+  assert.equal(describeCuts(["c>a", "a>c", "b>c", "c>b", "a>c"]), "a b | c");
+  assert.equal(describeCuts(["a>c", "b>c"]), "a b → c");
+  assert.equal(describeCuts(["a>b", "b>a", "c>d"]), "a | b, c → d");
+});
 
 async function meddledWith(): Promise<Run> {
   const run = new Run({ ...freePlan, safetyMs: 2000 });

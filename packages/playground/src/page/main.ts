@@ -213,7 +213,7 @@ function frame(nowMs: number): void {
     calm.top,
     h("main", {}, h("section", { class: "scene" }, stage(player), legend), calm.time, calm.side),
   ]);
-  player.pass(Math.min(frameMsMax, nowMs - lastFrameMs));
+  void player.pass(Math.min(frameMsMax, nowMs - lastFrameMs));
   lastFrameMs = nowMs;
   if (player.isPlaying) redraw();
 }

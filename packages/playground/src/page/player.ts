@@ -81,13 +81,13 @@ export class Player {
   }
 
   /** Real time has passed. A simulation that cannot keep up is shown more slowly. */
-  pass(realMs: number): void {
+  async pass(realMs: number): Promise<void> {
     if (!this.isPlaying || this.waiting > 0) return;
     const stopUs = this.branch.tour?.captions.at(-1)?.atUs ?? 0;
     const atUs = this.atUs + Math.ceil(realMs * 1000 * this.speed);
     const stops = this.atUs < stopUs && atUs >= stopUs;
     if (stops) this.isPlaying = false;
-    void this.seek(stops ? stopUs : atUs);
+    await this.seek(stops ? stopUs : atUs);
   }
 
   /** To the next moment at which something happens, or the one before. */
