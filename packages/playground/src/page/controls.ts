@@ -188,13 +188,17 @@ function partitionControls(player: Player, active: readonly FaultSpan[]): View {
     names.map((name) =>
       button(name, () => flip(name), { class: "chip", "aria-pressed": `${group.includes(name)}` }),
     ),
-    button("Partition", partition, {
-      title: "Separate the group from the other members",
-      disabled: [0, names.length].includes(group.length) || blocking.some((span) => separates(span, group)),
-    }),
-    button("Heal", () => player.mend(...blocking.map(({ id }) => id)), {
-      title: "End all partitions, and restore all links",
-      disabled: blocking.length === 0,
-    }),
+    h(
+      "span",
+      { class: "row" },
+      button("Partition", partition, {
+        title: "Separate the group from the other members",
+        disabled: [0, names.length].includes(group.length) || blocking.some((span) => separates(span, group)),
+      }),
+      button("Heal", () => player.mend(...blocking.map(({ id }) => id)), {
+        title: "End all partitions, and restore all links",
+        disabled: blocking.length === 0,
+      }),
+    ),
   );
 }
