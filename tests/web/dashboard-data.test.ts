@@ -407,6 +407,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await browser.sees(/Next run/, "dialog");
       await submitAndClose("Change");
       assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
+      await sees("Schedules", /Asia\/Tokyo/);
       await typeTimes("report", `@at ${new Date().toISOString()}`);
       // The page goes by its estimate of the member's clock.
       await browser.sees(/no slot in the future/, "dialog");

@@ -12,6 +12,12 @@ export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";
 export { isNoSpace, noSpaceText } from "./no-space.ts";
 export { nodeVersionProblem } from "./node-version.ts";
+export {
+  actionLifetimeMs,
+  preconditionsHeader,
+  unknownOutcomeStart,
+  unknownOutcomeText,
+} from "./operator-action.ts";
 export { OverloadError } from "./overload-error.ts";
 export { platformCauseOf } from "./platform-cause.ts";
 export { RisingMap } from "./rising-map.ts";

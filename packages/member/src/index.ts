@@ -57,6 +57,7 @@ export {
   type PeerStatus,
 } from "./cluster/member-status.ts";
 export type { AddedAs } from "./cluster/membership-checks.ts";
+export type { Instant, Preconditions } from "./cluster/preconditions.ts";
 export { decodeRemovalNotice } from "./cluster/removal-notice.ts";
 export {
   better,

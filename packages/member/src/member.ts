@@ -23,6 +23,7 @@ import {
 import type { MembershipRequest } from "./cluster/membership-change.ts";
 import type { AddedAs } from "./cluster/membership-checks.ts";
 import type { PeerServer } from "./cluster/peer-server.ts";
+import type { Instant, Preconditions } from "./cluster/preconditions.ts";
 import { waitUntilReady } from "./cluster/readiness.ts";
 import { Session } from "./cluster/session.ts";
 import { type StepDownOptions, type StepDownPlan, transferLeadership } from "./cluster/step-down.ts";
@@ -66,6 +67,8 @@ export type ChangeOptions = {
   readonly by?: string;
   /** Timeout of the change; default `changeTimeoutMs`. */
   readonly timeoutMs?: number;
+  /** From {@link Member.admitAction}; only for a change of one step. @internal */
+  readonly preconditions?: Preconditions | undefined;
 };
 
 /** Options of {@link Member.setStatus}. */
@@ -74,6 +77,8 @@ export type SetStatusOptions = {
   readonly force?: boolean;
   /** The requester, for logs; default: this member's name. */
   readonly by?: string;
+  /** From {@link Member.admitAction}. @internal */
+  readonly preconditions?: Preconditions;
 };
 
 /** Options of {@link Member.addMember}. */
@@ -464,9 +469,14 @@ export class Member<Result> {
    * Makes the current leader, whichever member that is, transfer leadership after safety checks. Resolves with the new
    * leader.
    */
-  async stepDown(options: StepDownOptions = {}): Promise<NodeId> {
-    const lead = await this.deps.server.adminAfterElection({ kind: "step-down", options }, 10_000);
-    return lead as NodeId;
+  stepDown(options: StepDownOptions = {}): Promise<NodeId> {
+    return this.stepDownIf(undefined, options);
+  }
+
+  /** {@link stepDown} with the result of {@link admitAction}. @internal */
+  async stepDownIf(preconditions: Preconditions | undefined, options: StepDownOptions): Promise<NodeId> {
+    const request = { kind: "step-down", options, preconditions } as const;
+    return (await this.deps.server.adminAfterElection(request, 10_000)) as NodeId;
   }
 
   /**
@@ -565,7 +575,8 @@ export class Member<Result> {
 
   private async change(request: MembershipRequest, options: ChangeOptions): Promise<ConfState> {
     const timeoutMs = options.timeoutMs ?? this.engine.limits.changeTimeoutMs;
-    const admin = { kind: "membership", request, by: options.by ?? this.name, timeoutMs } as const;
+    const { by = this.name, preconditions } = options;
+    const admin = { kind: "membership", request, by, timeoutMs, preconditions } as const;
     const ask = (carried: string | null): Promise<unknown> =>
       this.deps.server.admin(carried === null ? admin : { ...admin, carried }, timeoutMs * 2 + 10_000);
     const { tracer } = this.engine;
@@ -573,6 +584,16 @@ export class Member<Result> {
   }
 
   // --- operation
+
+  /** The deadline of an operator's action that is requested now. @internal */
+  newDeadline(): Instant {
+    return this.deps.server.checker.newDeadline();
+  }
+
+  /** Checks the preconditions of an operator's action, and returns them for this member's calls. @throws MemberError @internal */
+  admitAction(preconditions: Preconditions): Promise<Preconditions> {
+    return this.deps.server.admitAction(preconditions);
+  }
 
   /**
    * Disconnects this member from clients and peers, or reconnects it. Takes effect immediately and lasts until a
@@ -584,13 +605,17 @@ export class Member<Result> {
 
   /**
    * Isolates or reactivates any member of the cluster. Unlike {@link isolate}, the status survives a restart, a leader
-   * transfers leadership first, and the call is rejected if the others would lose their quorum.
+   * transfers leadership first, and the call is rejected if the others would lose their quorum. A request that has not reached
+   * the member within 10 s expires.
    * @throws MemberError `refused`, with reasons; `member-not-found`, `unreachable`, `change-pending`, `timeout`
    */
   setStatus(id: NodeId, status: "active" | "isolated", options: SetStatusOptions = {}): Promise<void> {
     const { force = false, by = this.name } = options;
     const { server } = this.deps;
-    return status === "isolated" ? server.isolate({ id, force, by }) : server.isolation.reinstate(id, by);
+    const deadline = options.preconditions?.deadline ?? this.newDeadline();
+    return status === "isolated"
+      ? server.isolate({ id, force, by, preconditions: { ...options.preconditions, deadline } })
+      : server.isolation.reinstate(id, by, deadline);
   }
 
   /** The objections to isolating or stopping a member now; empty if the others can continue without it. */

@@ -6,7 +6,7 @@ import { request as requestPlain } from "node:http";
 import { request as requestSecure } from "node:https";
 import { TLSSocket } from "node:tls";
 import type { ClientOptions } from "@quorate/client";
-import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
+import { channelBindingHeader, channelBindingOf, preconditionsHeader } from "@quorate/foundation";
 import type { StoreHost } from "@quorate/store-member/node";
 import { OperationError } from "./operation-error.ts";
 
@@ -19,6 +19,8 @@ export type MemberRequest = {
   readonly path: string;
   /** Sent as JSON with POST. Default: no body, with GET. */
   readonly body?: object | null;
+  /** The preconditions of a POST, as the value of their header. */
+  readonly preconditions?: string | undefined;
   /** The longest silence of the member, in milliseconds. Default: the request timeout, or 20 s for a POST. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -37,7 +39,14 @@ export type MemberResponse = {
 export function requestMember(
   { credentials, tls = {} }: Pick<ClientOptions, "credentials" | "tls">,
   baseUrl: string,
-  { endpoint, path, timeoutMs, body = null, signal }: MemberRequest & { readonly timeoutMs: number },
+  {
+    endpoint,
+    path,
+    timeoutMs,
+    body = null,
+    preconditions,
+    signal,
+  }: MemberRequest & { readonly timeoutMs: number },
   sockets?: Pick<NonNullable<StoreHost["sockets"]>, "connect">,
 ): Promise<MemberResponse> {
   const url = new URL(path, baseUrl);
@@ -75,6 +84,7 @@ export function requestMember(
       response.on("error", ({ message }) => fail(message));
       response.on("end", () => resolve({ status, body: Buffer.concat(pieces), ...times }));
     });
+    if (preconditions !== undefined) request.setHeader(preconditionsHeader, preconditions);
     request.on("socket", (socket) => socket.setKeepAlive(true, keepAliveMs));
     request.on("timeout", () => request.destroy(new Error(`no response within ${timeoutMs} ms`)));
     // For a name with several addresses the error has a code and no message.

@@ -1,14 +1,14 @@
 /**
  * The operator actions of the page. Each action shows its effect on the cluster and needs confirmation. If it would
- * stop writes, the user must type the member's name.
+ * stop writes, the user must type the member's name. Its request names the leader and the voters that the page showed.
  */
 
 import { errorMessage } from "@quorate/foundation";
 import { type Effect, effectOf, endpointsFlagOf, isIsolated, leaderOf, nameOf } from "../assessment.ts";
 import type { ClusterView, KnownMember } from "../view.ts";
-import type { Api } from "./api.ts";
+import { type Api, failureText, type Shown } from "./api.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
-import { levelSign } from "./formatting.ts";
+import { dismissButton, levelSign } from "./formatting.ts";
 
 /** Membership changes wait until members have caught up. */
 const longMs = 120_000;
@@ -44,8 +44,12 @@ type Plan = {
   readonly run: (fields: Readonly<Record<string, string>>) => Promise<string>;
 };
 
+/** An action whose effect depends on which members are healthy. */
+type Assessed = Parameters<typeof effectOf>[1];
+
 /** The response of `/raft/stepdown`. */
 type StepDown = {
+  readonly leader: { readonly id: string };
   readonly to: { readonly id: string } | null;
   readonly reasons: readonly string[];
   readonly canForce: boolean;
@@ -67,7 +71,8 @@ export class Actions {
   private readonly redraw: () => void;
   private readonly onDone: () => void;
   private open: Open | null = null;
-  private isRunning = false;
+  /** The dialog whose request is under way. */
+  private running: Open | null = null;
   private failure = "";
   private fields: Record<string, string> = {};
   /** Completes the command that the open dialog shows. */
@@ -77,7 +82,7 @@ export class Actions {
   /** The element that had the focus before the dialog opened. */
   private opener: Element | null = null;
 
-  /** `onDone` is called after an action has changed the cluster. */
+  /** `onDone` is called after each attempt of an action. */
   constructor(api: Api, redraw: () => void, onDone: () => void) {
     this.api = api;
     this.redraw = redraw;
@@ -141,7 +146,7 @@ export class Actions {
       command: "quorate member add NAME --peer-urls URL",
       verb: "Add",
       fields: [addressField],
-      run: ({ address = "" }) => this.join(address, false),
+      run: ({ address = "" }) => this.join(address, false, shownOf(cluster, "add")),
     });
   }
 
@@ -182,7 +187,7 @@ export class Actions {
       verb: "Disarm",
       run: async () => {
         const id = member === "" ? "0" : BigInt(`0x${member}`).toString();
-        await this.api.post("/v3/maintenance/alarm", { action: "DEACTIVATE", memberID: id, alarm });
+        await this.api.change("/v3/maintenance/alarm", { action: "DEACTIVATE", memberID: id, alarm });
         return `The alarm ${alarm} of ${nameOf(cluster, member)} was disarmed.`;
       },
     });
@@ -191,7 +196,17 @@ export class Actions {
   /** The open dialog, if any, and the result of the last action, which screen readers announce. */
   view(): Child {
     return [
-      h("p", { key: "news", class: "news", role: "status", "aria-live": "polite" }, this.news),
+      h(
+        "p",
+        { key: "news", class: "news", role: "status", "aria-live": "polite" },
+        this.news !== "" && [
+          h("span", {}, this.news),
+          dismissButton(() => {
+            this.news = "";
+            this.redraw();
+          }),
+        ],
+      ),
       this.open !== null && this.dialog(this.open),
     ];
   }
@@ -215,10 +230,11 @@ export class Actions {
 
   private planView(plan: Plan): View {
     const { effect, objections = [], canForce = false, command, verb, fields = [], typed } = plan;
+    const isRunning = this.running === this.open;
     const isReady =
       effect !== null &&
       (objections.length === 0 || this.fields["force"] === "yes") &&
-      !this.isRunning &&
+      !isRunning &&
       fields.every(({ name }) => (this.fields[name] ?? "").trim() !== "") &&
       (typed === undefined || this.fields["typed"] === typed);
     const all =
@@ -275,7 +291,7 @@ export class Actions {
         h(
           "button",
           { type: "submit", class: effect?.isDangerous ? "dangerous" : "main", disabled: !isReady },
-          this.isRunning ? "Working…" : verb,
+          isRunning ? "Working…" : verb,
         ),
       ),
     );
@@ -312,17 +328,21 @@ export class Actions {
   }
 
   private async run(plan: Plan): Promise<void> {
-    this.isRunning = true;
+    const { open } = this;
+    this.running = open;
     this.failure = "";
+    this.news = "";
     this.redraw();
+    // Meanwhile the user may close the dialog, and open another.
     try {
       this.news = await plan.run(this.fields);
-      this.close();
-      this.onDone();
+      if (this.open === open) this.close();
     } catch (error) {
-      this.failure = errorMessage(error);
+      if (this.open === open) this.failure = failureText(error);
+      else this.news = `${plan.title}. ${failureText(error)}`;
     }
-    this.isRunning = false;
+    if (this.running === open) this.running = null;
+    this.onDone();
     this.redraw();
   }
 
@@ -359,7 +379,13 @@ export class Actions {
       run: async ({ force }) => {
         const status = on ? "isolated" : "active";
         const request = { status, force: effect.isDangerous || force === "yes" };
-        await this.api.post(`/nodes/${id}/status`, request, longMs);
+        // A reinstatement has the same effect in any cluster, and must work while leaders come and go.
+        await this.api.change(
+          `/nodes/${id}/status`,
+          request,
+          on ? shownOf(cluster, "isolate", id) : {},
+          longMs,
+        );
         return on ? `${name} is isolated.` : `${name} was reinstated.`;
       },
     };
@@ -373,39 +399,47 @@ export class Actions {
   }
 
   private stepDown(cluster: ClusterView): void {
-    const leader = leaderOf(cluster)?.id ?? "";
-    const plan: Plan = {
+    const planFor = (leader: string, to: string): Plan => ({
       title: "Transfer leadership",
-      effect: null,
-      command: "quorate step-down",
+      effect:
+        leader === ""
+          ? null
+          : transferLeadership(nameOf(cluster, leader), to === "" ? "" : nameOf(cluster, to)),
+      command: `quorate step-down${to === "" ? "" : ` --to ${argumentOf(nameOf(cluster, to), to)}`}`,
       verb: "Transfer",
       run: async ({ force }) => {
-        const request = { force: force === "yes" };
-        const answer = await this.api.post<{ leader: { id: string } }>("/raft/stepdown", request, longMs);
+        const request = { to, force: force === "yes" };
+        const shown = { members: { ...shownOf(cluster).members, leader } };
+        const answer = await this.api.change<Pick<StepDown, "leader">>(
+          "/raft/stepdown",
+          request,
+          shown,
+          longMs,
+        );
         return `${nameOf(cluster, leader)} transferred its leadership to ${nameOf(cluster, answer.leader.id)}.`;
       },
-    };
+    });
+    const plan = planFor("", "");
     this.plan(cluster, plan);
     this.api.get<StepDown>("/raft/stepdown", longMs).then(
-      ({ to, reasons, canForce }) =>
-        this.applyCheck(plan, {
-          ...plan,
-          effect: transferLeadership(nameOf(cluster, leader), to === null ? "" : nameOf(cluster, to.id)),
-          objections: reasons,
-          canForce,
-        }),
+      ({ leader, to, reasons, canForce }) =>
+        this.applyCheck(plan, { ...planFor(leader.id, to?.id ?? ""), objections: reasons, canForce }),
       (error: unknown) => {
-        this.failure = errorMessage(error);
+        if (this.isShown(plan)) this.failure = errorMessage(error);
         this.redraw();
       },
     );
   }
 
-  /** Applies the result of a check, unless its dialog has been closed. */
+  /** Applies the result of a check, unless its dialog has been closed or confirmed. */
   private applyCheck(before: Plan, plan: Plan): void {
-    if (this.open?.kind !== "plan" || this.open.plan !== before) return;
+    if (!this.isShown(before) || this.running === this.open) return;
     this.open = { kind: "plan", plan };
     this.redraw();
+  }
+
+  private isShown(plan: Plan): boolean {
+    return this.open?.kind === "plan" && this.open.plan === plan;
   }
 
   private promote(cluster: ClusterView, id: string): void {
@@ -416,7 +450,12 @@ export class Actions {
       command: `quorate member promote ${id}`,
       verb: "Promote",
       run: async () => {
-        await this.api.post("/v3/cluster/member/promote", { ID: wireId(id) }, longMs);
+        await this.api.change(
+          "/v3/cluster/member/promote",
+          { ID: wireId(id) },
+          shownOf(cluster, "promote", id),
+          longMs,
+        );
         return `${name} is now a voter.`;
       },
     });
@@ -432,7 +471,12 @@ export class Actions {
       verb: `Remove ${name}`,
       typed: name,
       run: async () => {
-        await this.api.post("/v3/cluster/member/remove", { ID: wireId(id) }, longMs);
+        await this.api.change(
+          "/v3/cluster/member/remove",
+          { ID: wireId(id) },
+          shownOf(cluster, "remove", id),
+          longMs,
+        );
         return `${name} was removed.`;
       },
     });
@@ -452,7 +496,7 @@ export class Actions {
         command: "quorate member add NEW --learner --peer-urls URL",
         verb: "Add the learner",
         fields: [addressField],
-        run: ({ address = "" }) => this.join(address, true),
+        run: ({ address = "" }) => this.join(address, true, shownOf(cluster)),
       });
       return;
     }
@@ -472,17 +516,18 @@ export class Actions {
         },
       ],
       run: async ({ by = "" }) => {
-        await this.api.post(`/nodes/${id}/replace`, { by }, longMs);
+        await this.api.change(`/nodes/${id}/replace`, { by }, shownOf(cluster), longMs);
         return `${nameOf(cluster, by)} has replaced ${name}.`;
       },
     });
   }
 
-  private async join(address: string, isLearner: boolean): Promise<string> {
+  private async join(address: string, isLearner: boolean, shown: Shown): Promise<string> {
     const request = { peerURLs: [urlOf(address)], isLearner };
-    const { member } = await this.api.post<{ member: { ID: string } }>(
+    const { member } = await this.api.change<{ member: { ID: string } }>(
       "/v3/cluster/member/add",
       request,
+      shown,
       longMs,
     );
     const id = BigInt(member.ID).toString(16);
@@ -495,6 +540,14 @@ const addressField: Field = {
   label: "Peer URL of the new member",
   placeholder: "http://10.0.0.4:2380",
 };
+
+/** What a dialog showed. Members disagree about each other's health, so the page itself compares the effect of `action`. */
+function shownOf(cluster: ClusterView, action?: Assessed, id = ""): Shown {
+  return {
+    members: { leader: leaderOf(cluster)?.id ?? "0", voters: cluster.voters.flat().join() },
+    holdsIn: action && ((now) => effectOf(now, action, id).text === effectOf(cluster, action, id).text),
+  };
+}
 
 /** Transfers leadership. An empty successor selects the follower with the longest log. */
 function transferLeadership(name: string, successor = ""): Effect {

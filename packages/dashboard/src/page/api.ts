@@ -3,8 +3,13 @@
  */
 
 import { defaultPrefix } from "@quorate/client/key-layout";
-import { errorMessage } from "@quorate/foundation";
-import { portTokenFragment, portTokenHeader } from "../view.ts";
+import {
+  errorMessage,
+  preconditionsHeader,
+  unknownOutcomeStart,
+  unknownOutcomeText,
+} from "@quorate/foundation";
+import { type ClusterView, portTokenFragment, portTokenHeader } from "../view.ts";
 
 const timeoutMs = 5000;
 /** The error for a JWT that was issued before users or roles last changed. As in etcd, its status is 400. */
@@ -21,13 +26,30 @@ export function addressOf(path: string): string {
 /** A failed request. `status` is 0 if there was no response. */
 export class ApiError extends Error {
   readonly status: number;
+  /** Whether the request is known to have had no effect. */
+  readonly isRejection: boolean;
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, isRejection: boolean = status >= 400 && status < 500) {
     super(message);
     this.name = "ApiError";
     this.status = status;
+    this.isRejection = isRejection;
   }
 }
+
+/** A change that may have taken effect. After any other error of {@link Api.change}, nothing was changed. */
+export class UnknownOutcome extends Error {}
+
+/** What a dialog has shown of the cluster. */
+export type Shown = {
+  /** The members check these: the ID of the `leader`, and those of the `voters`. */
+  readonly members?: Readonly<Record<string, string>>;
+  /** Whether the rest is still true. */
+  readonly holdsIn?: ((cluster: ClusterView) => boolean) | undefined;
+};
+
+/** The gateway's errors with a status from 500 that are certain to have changed nothing. */
+const definiteErrors = /^etcdserver: (no leader$|unhealthy cluster|re-configuration failed)/;
 
 /** Sends requests to the member on behalf of one user. */
 export class Api {
@@ -48,13 +70,44 @@ export class Api {
     return (await this.send(path, this.json(body), limitMs)).json() as Promise<Result>;
   }
 
+  /**
+   * Posts a change, which is rejected if it arrives late, or if the cluster is no longer as `shown`.
+   * @throws UnknownOutcome, or another error if nothing was changed
+   */
+  async change<Result>(
+    path: string,
+    body: object,
+    shown: Shown = {},
+    limitMs: number = timeoutMs,
+  ): Promise<Result> {
+    const cluster = await this.get<ClusterView>("/dashboard/cluster");
+    if (shown.holdsIn?.(cluster) === false)
+      throw new Error(
+        "the cluster has changed, so the effect is no longer as shown; cancel, and choose the action again",
+      );
+    const preconditions = new URLSearchParams(shown.members);
+    if (cluster.deadline !== undefined) preconditions.set("deadline", cluster.deadline);
+    const request = this.json(body, { [preconditionsHeader]: preconditions.toString() });
+    try {
+      return (await (await this.send(path, request, limitMs)).json()) as Result;
+    } catch (error) {
+      const text = errorMessage(error);
+      if (error instanceof ApiError && (error.isRejection || definiteErrors.test(text))) throw error;
+      throw new UnknownOutcome(text.startsWith(unknownOutcomeStart) ? text : unknownOutcomeText(text));
+    }
+  }
+
   /** Posts JSON, and returns the response as a file. @throws ApiError */
   async download(path: string): Promise<Blob> {
     return (await this.send(path, this.json({}), null)).blob();
   }
 
-  private json(body: object): RequestInit {
-    return { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  private json(body: object, more: Readonly<Record<string, string>> = {}): RequestInit {
+    return {
+      method: "POST",
+      headers: { "content-type": "application/json", ...more },
+      body: JSON.stringify(body),
+    };
   }
 
   private async send(
@@ -67,6 +120,7 @@ export class Api {
       throw new ApiError(
         503,
         "The login is completed when the cluster has a leader. This works from then on.",
+        true,
       );
     const headers = new Headers(request.headers);
     if (this.authorization !== null) headers.set("authorization", this.authorization);
@@ -99,7 +153,14 @@ async function errorOf(response: Response): Promise<ApiError> {
   const message = (isPage ? "" : errorMessageIn(text)) || `${status} ${statusText}`;
   if (status >= 502 && status <= 504 && !text.startsWith("{"))
     return new ApiError(0, `no response from the member behind ${location.host}: ${message}`);
-  return new ApiError(message === outdatedToken ? 401 : status, message);
+  // The operator routes, whose errors list reasons, respond with 503 only before they act. A proxy may do so afterwards.
+  const isRejection = status < 500 || (status === 503 && text.includes('"reasons":'));
+  return new ApiError(message === outdatedToken ? 401 : status, message, isRejection);
+}
+
+/** The message for an error of {@link Api.change}. */
+export function failureText(error: unknown): string {
+  return error instanceof UnknownOutcome ? error.message : `Nothing was changed: ${errorMessage(error)}`;
 }
 
 /**

@@ -48,3 +48,8 @@ export function levelSign(level: Level): View {
 export function quiet(text: string): View {
   return h("span", { class: "quiet" }, text);
 }
+
+/** The button that closes a message. */
+export function dismissButton(onclick: () => void): View {
+  return h("button", { type: "button", class: "dismiss", "aria-label": "Dismiss", onclick }, "×");
+}

@@ -3,9 +3,8 @@
  */
 
 import { mapEntryProblem } from "@quorate/client/key-layout";
-import { errorMessage } from "@quorate/foundation";
 import { sizeText } from "../assessment.ts";
-import { type Api, ApiError, readPrefix } from "./api.ts";
+import { type Api, failureText, readPrefix } from "./api.ts";
 import { bytesOf, editableText, fromBase64, fromHex, hexText, keyText } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
@@ -170,9 +169,11 @@ export class KeyEditor {
     draft.isRunning = draft.failure === "";
     this.redraw();
     if (!draft.isRunning) return;
+    let isApplied = false;
     try {
       const outcome = await changeKey(this.api, key, draft.seen, value);
       if (outcome.isApplied) {
+        isApplied = true;
         if (this.draft === draft) this.close();
       } else if (draft.kind === "create") {
         draft.failure = "This key already exists. Choose another name, or cancel and edit it.";
@@ -182,11 +183,10 @@ export class KeyEditor {
       }
       this.onAttempt(key);
     } catch (error) {
-      const isRejected = error instanceof ApiError && error.status >= 400 && error.status < 500;
-      draft.failure = isRejected
-        ? `Nothing was changed: ${errorMessage(error)}`
-        : `${errorMessage(error)}. The change may still take effect. If it does, another attempt reports a conflict.`;
+      draft.failure = failureText(error);
     }
+    // The user may have closed the dialog meanwhile, and must still learn of a failure.
+    if (!isApplied) this.draft ??= draft;
     draft.isRunning = false;
     this.redraw();
   }

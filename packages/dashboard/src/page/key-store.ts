@@ -54,7 +54,7 @@ export function isTooLarge(error: unknown): boolean {
  * Writes or deletes a key if nobody has changed it. An existing key keeps its lease.
  * @param seen the key as the user saw it; null if it must not exist
  * @param value null deletes the key
- * @throws ApiError
+ * @throws the errors of {@link Api.change}
  */
 export async function changeKey(
   api: Api,
@@ -67,7 +67,7 @@ export async function changeKey(
     value === null
       ? { request_delete_range: { key } }
       : { request_put: { key, value: toBase64(value), ignore_lease: seen !== null } };
-  const { succeeded = false, responses = [] } = await api.post<{
+  const { succeeded = false, responses = [] } = await api.change<{
     readonly succeeded?: boolean;
     readonly responses?: readonly { readonly response_range?: RangeJson }[];
   }>("/v3/kv/txn", {

@@ -9,7 +9,7 @@ import { addressOf, takePortToken } from "./api.ts";
 import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
-import { levelSign } from "./formatting.ts";
+import { dismissButton, levelSign } from "./formatting.ts";
 import { Keys } from "./keys.ts";
 import { Overview } from "./overview.ts";
 import { Session } from "./session.ts";
@@ -202,14 +202,19 @@ class Page {
   }
 
   private logoutNotice(): Child {
-    const { notice } = this.session;
+    const { notice, isNoticeDismissed } = this.session;
     return (
       notice !== "" &&
+      !isNoticeDismissed &&
       h(
         "section",
         { key: "logout", class: "verdict warning logout", role: "status" },
         levelSign("warning"),
         h("div", {}, notice),
+        dismissButton(() => {
+          this.session.isNoticeDismissed = true;
+          this.redraw();
+        }),
       )
     );
   }

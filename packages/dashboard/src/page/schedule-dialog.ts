@@ -2,10 +2,9 @@
  * The dialog that shows the effect of a change to a schedule, and sends it after the user's confirmation.
  */
 
-import { ClientError } from "@quorate/client/error";
 import { parseTiming, usesZone } from "@quorate/client/schedule-changes";
 import { errorMessage } from "@quorate/foundation";
-import { type Api, ApiError } from "./api.ts";
+import { type Api, failureText } from "./api.ts";
 import { nameOfGroup, scheduleOf } from "./coordination-records.ts";
 import { type Child, h, valueOf } from "./dom.ts";
 import { dayAndTimeText, levelSign } from "./formatting.ts";
@@ -159,15 +158,13 @@ export class ScheduleDialog {
       await changeSchedule(this.deps.api, draft, this.deps.nowMs);
       draft.failure = "";
     } catch (error) {
-      const isRejected =
-        error instanceof ClientError ||
-        (error instanceof ApiError && error.status >= 400 && error.status < 500);
-      draft.failure = isRejected
-        ? `Nothing was changed: ${errorMessage(error).replace(/runNow\(\)$/, scheduleActions.run.verb)}`
-        : `${errorMessage(error)}. The change may still take effect, so check the schedule before you try again.`;
+      draft.failure = failureText(error).replace(/runNow\(\)$/, scheduleActions.run.verb);
+      // The user may have closed the dialog meanwhile.
+      this.draft ??= draft;
     }
     draft.isRunning = false;
     if (draft.failure === "" && this.draft === draft) this.close();
+    this.deps.redraw();
     this.deps.onAttempt();
   }
 

@@ -32,6 +32,7 @@ import { type Group, readGroup } from "./key-groups.ts";
 /** A change that the user has confirmed. */
 export type ScheduleChange = {
   readonly action: "run" | "pause" | "resume" | "cancel" | "reschedule" | "remove";
+  /** The schedule as the page showed it. */
   readonly group: Group;
   readonly isStored: boolean;
   /** The new times, for `reschedule`. */
@@ -42,26 +43,52 @@ export type ScheduleChange = {
 const conflictsMax = 10;
 
 /**
- * Runs change the record too, so a conflict is retried.
- * @throws ClientError if nothing was changed
- * @throws ApiError
+ * Runs change the record too, so a conflict is retried, as long as the schedule is the one that the user saw.
+ * @throws the errors of {@link Api.change}
  */
 export async function changeSchedule(api: Api, change: ScheduleChange, nowMs: () => number): Promise<void> {
   for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
     const group = await readGroup(api, change.group);
+    const difference = differenceOf(change, group);
+    if (difference !== "")
+      throw new Error(`${difference} after you opened this dialog; close it, and choose the action again`);
     const success = await writesOf(api, { ...change, group }, nowMs());
     if (success.length === 0) return;
     const compare = comparedKeys.map((name) => ({
       ...{ key: toBase64(keyOf(group, name)), target: "MOD", result: "EQUAL" },
       mod_revision: group.keys.find(({ rest }) => rest === name)?.mod_revision ?? "0",
     }));
-    const { succeeded } = await api.post<{ readonly succeeded?: boolean }>("/v3/kv/txn", {
+    const { succeeded } = await api.change<{ readonly succeeded?: boolean }>("/v3/kv/txn", {
       compare,
       success,
     });
     if (succeeded === true) return;
   }
   throw new ClientError("busy", "the replicas kept changing the schedule", { remedy: "try again" });
+}
+
+/** What has happened since the page showed the schedule, if that matters to the change; otherwise empty. */
+function differenceOf({ action, group }: ScheduleChange, current: Group): string {
+  const [shownKey, currentKey] = [group, current].map(({ keys }) =>
+    keys.find(({ rest }) => rest === scheduleKeys.state),
+  );
+  const [shown, now] = [stateOf(shownKey), stateOf(currentKey)];
+  if (shown === null || now === null) return "";
+  const differ = (part: (state: ScheduleState) => unknown): boolean =>
+    JSON.stringify(part(shown)) !== JSON.stringify(part(now));
+  if (shownKey?.create_revision !== currentKey?.create_revision)
+    return "the schedule was removed and created again";
+  if (differ(({ cron, timezone }) => [cron, timezone]))
+    return `the times were changed to ${now.cron} (${now.timezone})`;
+  if (differ(({ handler, argument }) => [handler, argument]))
+    return "the handler or its argument was changed";
+  const isNewRun = action === "cancel" && openSlots(now).some((slot) => !openSlots(shown).includes(slot));
+  return isNewRun ? "another run was started or requested" : "";
+}
+
+/** The runs that a cancellation ends. */
+function openSlots({ active, request }: ScheduleState): readonly number[] {
+  return [...active, ...(request?.isClaimed === false ? [request] : [])].map(({ slot }) => slot);
 }
 
 async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promise<readonly object[]> {

@@ -26,6 +26,8 @@ export class Session {
   isLoggedOut = false;
   /** What the user must know about a logout; empty if there is nothing. */
   notice = "";
+  /** Whether the user has closed the notice of the latest logout, or has logged in since. */
+  isNoticeDismissed = false;
   /** A login without a token yet. It is kept only in this object. */
   private waiting: Credentials | null = null;
   private isExchanging = false;
@@ -75,6 +77,7 @@ export class Session {
     this.waiting = waiting;
     this.isLoggedOut = api.authorization === null;
     if (tokensToEnd().length === 0) this.notice = "";
+    if (!this.isLoggedOut) this.isNoticeDismissed = true;
     this.onChange();
   }
 
@@ -97,6 +100,7 @@ export class Session {
 
   private end(token: string): void {
     sessionStorage.setItem(endingName, [...tokensToEnd(), token].join(" "));
+    this.isNoticeDismissed = false;
     this.notice = "Ending the login on the cluster…";
     if (!this.isEnding) void this.endAll();
   }

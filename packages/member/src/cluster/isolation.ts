@@ -19,6 +19,7 @@ import { requestKind } from "../peer-requests.ts";
 import { describeMember } from "../replica/roster.ts";
 import { tickMs } from "../timing.ts";
 import type { Inquired } from "./look-up.ts";
+import type { Instant, PreconditionChecker, Preconditions } from "./preconditions.ts";
 import { stepDown } from "./step-down.ts";
 import { waitFor } from "./waiting.ts";
 
@@ -30,22 +31,37 @@ export type IsolateRequest = {
   readonly force: boolean;
   /** The requester, for display. */
   readonly by: string;
+  readonly preconditions?: Preconditions;
 };
 
 /** To the leader: what speaks against it now? */
 export type PlanIsolationRequest = { readonly kind: "plan-isolation"; readonly id: NodeId };
 
 /** To the member itself: it was decided. */
-export type LeaveRequest = { readonly kind: "leave"; readonly force: boolean; readonly by: string };
+export type LeaveRequest = {
+  readonly kind: "leave";
+  readonly force: boolean;
+  readonly by: string;
+  readonly preconditions?: Preconditions;
+};
 
 /** The dependencies of {@link Isolation}. */
 export type IsolationDeps = {
   readonly engine: Engine;
+  readonly checker: PreconditionChecker;
   readonly mark: IsolationMark;
   /** Sends an anonymous inquiry to an address. */
   readonly inquire: (address: string, question: Uint8Array) => Promise<Inquired>;
   /** Sends a request to another member. @throws MemberError */
   readonly ask: (peer: NodeId, request: LeaveRequest) => Promise<unknown>;
+};
+
+/** An inquiry that reinstates a member. */
+type Reinstatement = {
+  readonly reinstate: NodeId;
+  readonly by: string;
+  /** Null asks only for the member's clock. Members of 0.6.0 send none, and act on the first inquiry. */
+  readonly deadline?: Instant | null | undefined;
 };
 
 /** The delay that lets the confirming response leave before the links are closed. */
@@ -69,8 +85,8 @@ export class Isolation {
   }
 
   /** Isolates a member. Leader only. @throws MemberError `refused` if the remaining members would have no quorum */
-  async isolate({ id, force, by }: IsolateRequest): Promise<void> {
-    const { engine, ask } = this.deps;
+  async isolate({ id, force, by, preconditions }: IsolateRequest): Promise<void> {
+    const { engine, ask, checker } = this.deps;
     if (engine.node.role !== Role.leader) throw definiteError("no-leader", "this member is not the leader");
     if (this.isDeciding)
       throw definiteError("change-pending", "another member is being isolated; wait until that finishes");
@@ -79,7 +95,13 @@ export class Isolation {
       if (this.isKnownToBeIsolated(id)) return;
       const risk = force ? null : await this.risk(id);
       if (risk !== null) throw risk;
-      const request: LeaveRequest = { kind: "leave", force, by };
+      checker.check(preconditions);
+      const request: LeaveRequest = {
+        kind: "leave",
+        force,
+        by,
+        preconditions: { deadline: preconditions?.deadline },
+      };
       await (id === engine.id ? this.leave(request) : ask(id, request));
     } catch (error) {
       if (!this.isKnownToBeIsolated(id)) throw error;
@@ -96,10 +118,11 @@ export class Isolation {
   }
 
   /** Has this member isolated, in a moment. A leader hands over first. @throws MemberError */
-  async leave({ force, by }: Pick<LeaveRequest, "force" | "by">): Promise<void> {
-    const { engine, mark } = this.deps;
+  async leave({ force, by, preconditions }: Omit<LeaveRequest, "kind">): Promise<void> {
+    const { engine, mark, checker } = this.deps;
     const { conditions, node, clock } = engine;
     if (conditions.isIsolated || this.isLeaving) return;
+    checker.check(preconditions);
     this.cancelLeaving = () => undefined;
     try {
       if (node.role === Role.leader && conditions.bestSuccessor() !== none) {
@@ -108,6 +131,7 @@ export class Isolation {
         });
       }
       await mark.set(`isolated by ${by}`).catch(failMark);
+      await this.takeBackIfLate(preconditions);
     } catch (error) {
       this.cancelLeaving = null;
       throw error;
@@ -118,24 +142,47 @@ export class Isolation {
     }, answerMs);
   }
 
+  /** A slow disk is a usual reason for an isolation, and the operator has stopped waiting for its marker. */
+  private async takeBackIfLate(preconditions: Preconditions | undefined): Promise<void> {
+    try {
+      this.deps.checker.check(preconditions);
+    } catch (error) {
+      await this.deps.mark.clear().catch(failMark);
+      throw error;
+    }
+  }
+
   /**
    * Reinstates a member. Resolves when the member has received the request, and usually when it responds again.
    * @throws MemberError
    */
-  async reinstate(id: NodeId, by: string): Promise<void> {
-    const { engine, inquire } = this.deps;
+  async reinstate(id: NodeId, by: string, deadline: Instant): Promise<void> {
+    const { engine, inquire, checker } = this.deps;
+    checker.check({ deadline });
     if (id === engine.id) return this.comeBack(by);
     const info = engine.replica.roster.get(id);
     if (info === undefined) throw definiteError("member-not-found", `there is no member ${id}`);
-    const question = encodeText(JSON.stringify({ reinstate: id, by: by.slice(0, byLengthMax) }));
+    const question = (until: Instant | null): Uint8Array =>
+      encodeText(
+        JSON.stringify({
+          reinstate: id,
+          by: by.slice(0, byLengthMax),
+          deadline: until,
+        } satisfies Reinstatement),
+      );
     const heard: string[] = [];
     for (const address of info.addresses) {
-      const answer = await inquire(address, question);
-      if (answer.ok) {
-        await this.untilAlive(id);
-        return;
+      const first = await inquire(address, question(null));
+      if (!first.ok) {
+        heard.push(`${address}: ${first.text}`);
+        continue;
       }
-      heard.push(`${address}: ${answer.text}`);
+      const { clock } = JSON.parse(decodeText(first.bytes)) as { readonly clock?: Instant };
+      const answer =
+        clock === undefined ? first : await inquire(address, question(checker.toClockOf(clock, deadline)));
+      if (!answer.ok)
+        throw indeterminateError("timeout", `${describeMember(info)} did not confirm: ${answer.text}`);
+      return this.untilAlive(id);
     }
     throw definiteError("unreachable", `${describeMember(info)} could not be reached: ${heard.join("; ")}`);
   }
@@ -144,11 +191,17 @@ export class Isolation {
   async answer(bytes: Uint8Array): Promise<Uint8Array | null> {
     const question = decodeReinstatement(bytes);
     if (question === null) return null;
-    const { id } = this.deps.engine;
-    if (question.id !== id) {
-      throw new TransportError("refused", `this is member ${id}, not ${question.id}`, false);
+    const {
+      engine: { id },
+      checker,
+    } = this.deps;
+    const { reinstate, by, deadline } = question;
+    if (reinstate !== id) {
+      throw new TransportError("refused", `this is member ${id}, not ${reinstate}`, false);
     }
-    await this.comeBack(question.by);
+    if (deadline === null) return encodeText(JSON.stringify({ clock: checker.now() }));
+    checker.check({ deadline });
+    await this.comeBack(by);
     return encodeText(JSON.stringify({ status: "active" }));
   }
 
@@ -217,7 +270,7 @@ export class Isolation {
 }
 
 /** Null if the bytes are another kind of request. */
-function decodeReinstatement(bytes: Uint8Array): { readonly id: NodeId; readonly by: string } | null {
+function decodeReinstatement(bytes: Uint8Array): Reinstatement | null {
   let question: unknown;
   try {
     question = JSON.parse(decodeText(bytes));
@@ -225,9 +278,9 @@ function decodeReinstatement(bytes: Uint8Array): { readonly id: NodeId; readonly
     return null;
   }
   if (typeof question !== "object" || question === null || !("reinstate" in question)) return null;
-  const { reinstate: id, by } = question as { readonly reinstate: unknown; readonly by?: unknown };
-  if (!Number.isSafeInteger(id)) return null;
-  return { id: id as NodeId, by: typeof by === "string" ? by.slice(0, byLengthMax) : "somebody" };
+  const { reinstate, by, deadline } = question as Reinstatement;
+  if (!Number.isSafeInteger(reinstate)) return null;
+  return { reinstate, by: typeof by === "string" ? by.slice(0, byLengthMax) : "somebody", deadline };
 }
 
 /** For members without a place of their own for it: they forget it with their process. */

@@ -42,7 +42,13 @@ export type MembershipRequest =
   | { readonly kind: "update"; readonly id: NodeId; readonly addresses: readonly string[] };
 
 /** The requester and the timeout of a change. */
-export type ChangeTerms = { readonly by: string; readonly timeoutMs: number; readonly wallNow: () => number };
+export type ChangeTerms = {
+  readonly by: string;
+  readonly timeoutMs: number;
+  readonly wallNow: () => number;
+  /** Called before each proposal, which it may reject by throwing. */
+  readonly check?: () => void;
+};
 
 /** The member data that accompanies a change. */
 export type Said = Pick<ChangeContext, "members" | "awaitingVote" | "autopilot">;
@@ -289,6 +295,7 @@ export class MembershipChanger {
   ): Promise<ConfState> {
     const { limits } = this.engine;
     await this.waitForQuiet(limits.requestTimeoutMs);
+    terms.check?.();
     await this.engine.proposals.submitChange(
       (origin) => ({
         transition: ConfChangeTransition.auto,

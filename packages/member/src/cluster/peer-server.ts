@@ -4,7 +4,7 @@
 
 import { encodeText } from "@quorate/bytes";
 import { decodeText } from "@quorate/bytes/record-reader";
-import { errorMessage, pause } from "@quorate/foundation";
+import { actionLifetimeMs, errorMessage, pause } from "@quorate/foundation";
 import {
   definiteError,
   indeterminateError,
@@ -30,11 +30,12 @@ import {
 import { answerLookUp, decodeLookUpQuestion, encodeLookUpAnswer } from "./look-up.ts";
 import { MembershipChanger, type MembershipRequest, VotePromoter } from "./membership-change.ts";
 import { MembershipChecks } from "./membership-checks.ts";
+import { type Instant, PreconditionChecker, type Preconditions } from "./preconditions.ts";
 import { takeRemovalNotice } from "./removal-notice.ts";
 import { planStepDown, type StepDownOptions, stepDown } from "./step-down.ts";
 import { waitFor } from "./waiting.ts";
 
-/** An administrative request. The leader handles all of them except `leave`, which any member handles. */
+/** An administrative request. The leader handles all of them except `leave` and `clock`, which any member handles. */
 export type AdminRequest =
   | {
       readonly kind: "membership";
@@ -43,8 +44,15 @@ export type AdminRequest =
       readonly timeoutMs: number;
       /** The trace context from the member that received the request. */
       readonly carried?: string;
+      readonly preconditions?: Preconditions | undefined;
     }
-  | { readonly kind: "step-down"; readonly options: StepDownOptions }
+  | {
+      readonly kind: "step-down";
+      readonly options: StepDownOptions;
+      readonly preconditions?: Preconditions | undefined;
+    }
+  /** Reads the member's monotonic clock, as an `Instant`. Members of 0.6.0 reject it. */
+  | { readonly kind: "clock" }
   | { readonly kind: "plan-step-down"; readonly to?: NodeId }
   /** Queries how many entries each other member lags behind. Fails if `learner` is not ready to vote. */
   | { readonly kind: "lags"; readonly learner?: NodeId }
@@ -126,6 +134,7 @@ const lookUpTimeoutMs = 2000;
 export class PeerServer {
   readonly application: ApplicationRequests;
   readonly isolation: Isolation;
+  readonly checker: PreconditionChecker;
   readonly management: Management;
   private readonly engine: Engine;
   private readonly changer: MembershipChanger;
@@ -146,8 +155,10 @@ export class PeerServer {
     this.loggedAtStart = engine.status().lastIndex;
     this.wallNow = wallNow;
     this.application = new ApplicationRequests(engine);
+    this.checker = new PreconditionChecker(engine, Math.floor(wallNow()));
     this.isolation = new Isolation({
       engine,
+      checker: this.checker,
       ...seams,
       ask: (peer, request) => this.askPeer(peer, request, isolateTimeoutMs),
     });
@@ -327,8 +338,12 @@ export class PeerServer {
 
   private async runAdmin(request: AdminRequest): Promise<unknown> {
     switch (request.kind) {
-      case "step-down":
-        return stepDown(this.engine, request.options);
+      case "clock":
+        return this.checker.now();
+      case "step-down": {
+        const { options, preconditions } = request;
+        return stepDown(this.engine, options, preconditions && (() => this.checker.check(preconditions)));
+      }
       case "plan-step-down":
         return planStepDown(this.engine, request.to);
       case "lags":
@@ -363,17 +378,19 @@ export class PeerServer {
   }
 
   private async changeMembership(request: Extract<AdminRequest, { kind: "membership" }>): Promise<unknown> {
-    const { by, timeoutMs } = request;
+    const { by, timeoutMs, preconditions } = request;
+    const check = (): void => this.checker.check(preconditions);
     if (this.removesSelf(request.request) && this.engine.conditions.bestSuccessor() !== none) {
       // A leader that removed itself would be the only member to know that the change is committed, and the others
       // could wait for its vote forever. So it transfers leadership first, and its successor removes it.
-      await stepDown(this.engine, { force: true });
-      const config = await this.admin(request, timeoutMs * 2);
+      await stepDown(this.engine, { force: true }, check);
+      const forwarded = { ...request, preconditions: preconditions && { ...preconditions, lead: undefined } };
+      const config = await this.admin(forwarded, timeoutMs * 2);
       this.engine.conditions.noteRemoval("it transferred leadership, and the new leader removed it");
       return config;
     }
     const change = (): Promise<unknown> =>
-      this.changer.change(request.request, { by, timeoutMs, wallNow: this.wallNow });
+      this.changer.change(request.request, { by, timeoutMs, wallNow: this.wallNow, check });
     const { tracer } = this.engine;
     return tracer === null ? change() : tracer.change(request.request.kind, request.carried ?? null, change);
   }
@@ -410,7 +427,45 @@ export class PeerServer {
     }
   }
 
+  /** Checks the preconditions of an action, and returns them with the deadline on this member's clock. @throws MemberError */
+  async admitAction(preconditions: Preconditions): Promise<Preconditions> {
+    let { deadline } = preconditions;
+    const issuer = deadline?.member;
+    // Behind a load balancer, a client gets the deadline from one member and sends its request to another.
+    if (deadline !== undefined && issuer !== undefined && issuer !== this.engine.id)
+      deadline = await this.checker.toOwnClock(deadline, () => this.readClock(issuer, actionLifetimeMs));
+    const own = { ...preconditions, deadline };
+    this.checker.check(own);
+    return own;
+  }
+
+  /** Null for a member of 0.6.0. @throws MemberError, always definite */
+  private async readClock(peer: NodeId, timeoutMs: number): Promise<Instant | null> {
+    try {
+      return (await this.send(peer, { kind: "clock" }, timeoutMs)) as Instant;
+    } catch (error) {
+      if (!(error instanceof MemberError)) throw error;
+      if (error.code === "refused") return null;
+      throw error.definite
+        ? error
+        : definiteError(peer === this.engine.node.lead ? "no-leader" : "unreachable", error.message);
+    }
+  }
+
+  /** A request with a deadline is sent only after the peer has responded with its clock. */
   private async askPeer(peer: NodeId, request: AdminRequest, timeoutMs: number): Promise<unknown> {
+    if (!("preconditions" in request) || request.preconditions?.deadline === undefined)
+      return this.send(peer, request, timeoutMs);
+    const { checker } = this;
+    const { preconditions } = request;
+    const own = request.preconditions.deadline;
+    const reading = await this.readClock(peer, Math.ceil(checker.remainingMs(own)));
+    checker.check(preconditions);
+    const deadline = reading === null ? undefined : checker.toClockOf(reading, own);
+    return this.send(peer, { ...request, preconditions: { ...preconditions, deadline } }, timeoutMs);
+  }
+
+  private async send(peer: NodeId, request: AdminRequest, timeoutMs: number): Promise<unknown> {
     const { node, transport, rest } = this.engine;
     let answer: AdminResponse;
     try {
@@ -453,7 +508,7 @@ export class PeerServer {
   async isolate(request: Omit<IsolateRequest, "kind">): Promise<void> {
     const { engine } = this;
     const { conditions, replica, id: self } = engine;
-    const { id, force } = request;
+    const { id, force, by, preconditions } = request;
     const isSeen = (): true | null =>
       (id === self ? conditions.isIsolated : conditions.isPeerIsolated(id)) ? true : null;
     if (id === self && conditions.isIsolated) return;
@@ -471,7 +526,11 @@ export class PeerServer {
         }
         await (id === self
           ? this.isolation.leave(request)
-          : this.askPeer(id, { kind: "leave", force, by: request.by }, isolateTimeoutMs));
+          : this.askPeer(
+              id,
+              { kind: "leave", force, by, preconditions: { deadline: preconditions?.deadline } },
+              isolateTimeoutMs,
+            ));
       }
     }
     await waitFor(engine, isSeen, isolationSeenMs);

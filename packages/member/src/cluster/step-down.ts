@@ -153,18 +153,30 @@ function isAble({ node }: Engine, to: NodeId): boolean {
 }
 
 /**
- * Hands leadership over; resolves with the new leader.
+ * Hands leadership over; resolves with the new leader. An operator's request has a `check`, which may reject it at the last moment.
  * @throws MemberError `refused` with every objection; `timeout` if the successor did not take over in time.
  */
-export async function stepDown(engine: Engine, options: StepDownOptions): Promise<NodeId> {
+export async function stepDown(
+  engine: Engine,
+  options: StepDownOptions,
+  check?: () => void,
+): Promise<NodeId> {
   const isAny = options.to === undefined || options.to === none;
   const plan = await (options.force === true
     ? planForced(engine, options.to)
     : planStepDown(engine, options.to));
   const { to, objections: reasons, canForce } = plan;
+  check?.();
   if (to === engine.id) return to;
   if (reasons.length > 0 && (!canForce || options.force !== true)) {
     throw definiteError("refused", `leadership was not transferred: ${reasons.join("; ")}`, { reasons });
+  }
+  if (check !== undefined && options.force === true && !isAny) {
+    // A paused successor would take over whenever it resumes.
+    const { isPresent } = new LivenessPoll(engine);
+    if ((await waitFor(engine, () => isPresent(to) || null, patienceMs(engine))) === null)
+      throw definiteError("refused", `member ${to} does not respond; name another successor`);
+    check();
   }
   return handOver(engine, to, isAny);
 }

@@ -3,6 +3,7 @@
  * an endpoint that does not respond is skipped.
  */
 
+import { unknownOutcomeText } from "@quorate/foundation";
 import type { ClusterAccess } from "../cluster-access.ts";
 import type { MemberResponse } from "../member-http.ts";
 import { OperationError } from "../operation-error.ts";
@@ -51,8 +52,8 @@ export function rejectionIn(error: unknown): Rejection | null {
 }
 
 /**
- * Tries the endpoints in order until one responds. An endpoint that did not respond may still have applied a POST, so every
- * request that is sent here must be idempotent.
+ * Tries the endpoints in order until one responds. A change goes only to an endpoint that has just issued its deadline, and
+ * to no further one if it may have taken effect.
  * @throws OperationError; see {@link rejectionIn}
  */
 export async function requestOperator<Response>(
@@ -63,9 +64,13 @@ export async function requestOperator<Response>(
   const failures: string[] = [];
   for (const endpoint of access.endpoints) {
     let response: MemberResponse;
+    let isChangeSent = false;
     try {
-      response = await access.request({ endpoint, path, body });
+      const preconditions = body === null ? undefined : await readPreconditions(access, endpoint);
+      isChangeSent = body !== null;
+      response = await access.request({ endpoint, path, body, preconditions });
     } catch (error) {
+      if (isChangeSent) throw new OperationError("failed", unknownOutcomeText(messageOf(error)));
       failures.push(messageOf(error));
       continue;
     }
@@ -77,6 +82,8 @@ export async function requestOperator<Response>(
         response.status === 404
           ? "the member does not support this request; upgrade it"
           : `the member returned HTTP ${response.status}`;
+      if (isChangeSent && response.status >= 500)
+        throw new OperationError("failed", unknownOutcomeText(`${endpoint}: ${text}`));
       failures.push(`${endpoint}: ${text}`);
     } else if (rejection.status === 503) {
       failures.push(`${endpoint}: ${rejection.error}`);
@@ -85,6 +92,13 @@ export async function requestOperator<Response>(
     }
   }
   throw new OperationError("failed", failures.join("; "));
+}
+
+/** Undefined from a member of 0.6.0, and from one that rejects the caller, as it then does with the change. */
+async function readPreconditions(access: OperatorAccess, endpoint: string): Promise<string | undefined> {
+  const { body } = await access.request({ endpoint, path: "/nodes" });
+  const deadline = (parse(body) as { readonly deadline?: string } | null)?.deadline;
+  return deadline === undefined ? undefined : `deadline=${deadline}`;
 }
 
 /** All members, from the first endpoint that responds. */

@@ -3,12 +3,13 @@
  * does, encoded by `json-codec.ts`.
  *
  * As in etcd's gateway, metadata comes from the headers `Authorization` and `Grpc-Metadata-Name` (for `name`).
- * `traceparent` and `tracestate` are passed on too, for tracing and the audit log. Client certificates do not
- * identify gateway callers.
+ * `traceparent` and `tracestate` are passed on too, for tracing and the audit log, and so are an action's
+ * preconditions. Client certificates do not identify gateway callers.
  */
 
 import type { Duplex } from "node:stream";
 import type { CallAccount } from "@quorate/budget";
+import { preconditionsHeader } from "@quorate/foundation";
 import type { WebSocket } from "ws";
 import { acceptJsonCall } from "../calls/accept-call.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
@@ -27,7 +28,12 @@ import { CloseCode, WebSocketAcceptor, WebSocketLink } from "./web-socket.ts";
 
 const metadataPrefix = "grpc-metadata-";
 /** Headers that are metadata under their own names. */
-const plainMetadata: ReadonlySet<string> = new Set(["authorization", "traceparent", "tracestate"]);
+const plainMetadata: ReadonlySet<string> = new Set([
+  "authorization",
+  "traceparent",
+  "tracestate",
+  preconditionsHeader,
+]);
 /** The subprotocol that is followed by a token. */
 const bearer = "Bearer";
 /** A WebSocket message may hold several requests, each within the limit of a body. */

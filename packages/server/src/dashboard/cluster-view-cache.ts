@@ -5,6 +5,7 @@
 
 import type { ClusterView, KnownMember, MemberView } from "@quorate/dashboard";
 import { AlarmType } from "@quorate/store";
+import { issueDeadline } from "../operator/precondition-header.ts";
 import type { ServerCore } from "../services/core.ts";
 import { idText } from "./member-history.ts";
 import { byName } from "./own-view.ts";
@@ -64,6 +65,7 @@ export class ClusterViewCache {
       self: idText(member.id),
       clusterId: clusterId.toString(16),
       nowMs: this.core.wallNow(),
+      deadline: issueDeadline(member),
       voters: [config.voters, config.votersOutgoing]
         .filter((voters) => voters.length > 0)
         .map((voters) => voters.map(idText)),

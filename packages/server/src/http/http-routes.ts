@@ -4,6 +4,7 @@
 
 import type { Duplex } from "node:stream";
 import { authService } from "@quorate/etcd-api";
+import { errorMessage, preconditionsHeader } from "@quorate/foundation";
 import type { Gateway, Router } from "@quorate/rpc";
 import {
   closeAfter,
@@ -42,6 +43,8 @@ export type HttpDeps = {
   readonly dashboard: Dashboard | null;
   readonly gateway: Gateway | null;
   readonly operator: OperatorRoutes | null;
+  /** Rejects unless the preconditions in this header hold. */
+  readonly checkPreconditions: (header: string) => Promise<unknown>;
   readonly origins: OriginGuard;
   /** Whether authentication is enabled. */
   readonly needsLogin: () => boolean;
@@ -105,7 +108,8 @@ export function clientHttp(deps: HttpDeps): HttpHandler {
     }
     const serve = (): void => {
       if (method === "OPTIONS") respondText(response, 200, "");
-      else if (route !== undefined) deps.gateway?.serve(route, request, response);
+      else if (route !== undefined)
+        afterPreconditions(deps, request, response, () => deps.gateway?.serve(route, request, response));
       else if (!isHttpRoute(path) || !serveRoute(deps, path, query, request, response))
         respondNotFound(deps, path, request, response);
     };
@@ -124,6 +128,31 @@ export function clientHttp(deps: HttpDeps): HttpHandler {
       })
       .catch(() => response.destroy());
   };
+}
+
+function afterPreconditions(
+  deps: HttpDeps,
+  request: HttpRequest,
+  response: HttpResponse,
+  serve: () => void,
+): void {
+  const header = request.headers[preconditionsHeader];
+  if (header === undefined) {
+    serve();
+    return;
+  }
+  deps
+    .checkPreconditions(String(header))
+    .then(
+      () => {
+        if (!response.destroyed) serve();
+      },
+      (error: unknown) => {
+        closeAfter(request, response);
+        respondStatus(response, RpcCode.failedPrecondition, errorMessage(error));
+      },
+    )
+    .catch(() => response.destroy());
 }
 
 /** A route that verifies credentials itself needs no host check, and its error makes a client log in. */

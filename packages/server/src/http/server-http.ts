@@ -162,6 +162,10 @@ export class ServerHttp {
         }),
         admit: (admitted) => this.administer(admitted),
       }),
+      checkPreconditions: async (header) => {
+        if (this.operator === null) throw new Error("the server is starting; try again");
+        await this.operator.admit(header);
+      },
       origins,
       needsLogin: () => this.callers?.needsLogin === true,
       isUser: async (request) => (await this.callers?.isUser(outsideRequestOf(request))) === true,

@@ -14,11 +14,13 @@
  *   GET  /debug/report                                   recent log lines and resource usage, for the doctor
  * ```
  *
+ * A POST may state preconditions; see `precondition-header.ts`.
+ *
  * With authentication enabled, the routes require root, and changes are recorded in the audit log. A foreign web page
  * cannot trigger a change: the request needs a JSON body and must pass the origin check.
  */
 
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, preconditionsHeader } from "@quorate/foundation";
 import { type MemberClock, MemberError } from "@quorate/member";
 import {
   closeAfter,
@@ -29,7 +31,7 @@ import {
   respondJson,
   respondWrongMethod,
 } from "@quorate/rpc";
-import { OperatorError, type OperatorService } from "./operator-service.ts";
+import { type ActionTerms, OperatorError, type OperatorService } from "./operator-service.ts";
 
 /** The dependencies of {@link OperatorRoutes}. */
 export type OperatorDeps = {
@@ -60,7 +62,7 @@ export type AdmittedRequest<Result> = {
 type Change = {
   readonly what: string;
   readonly endsOutage?: boolean;
-  readonly run: (service: OperatorService, by: string) => Promise<object>;
+  readonly run: (service: OperatorService, terms: ActionTerms) => Promise<object>;
 };
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -179,7 +181,13 @@ export class OperatorRoutes {
     }
     const service = this.service();
     const { run, ...change } = read(parseFields(await readBody(request, this.deps.clock)));
-    return this.deps.admit({ request, ...change, isChange: true, run: (by) => run(service, by) });
+    const header = String(request.headers[preconditionsHeader] ?? "");
+    return this.deps.admit({
+      request,
+      ...change,
+      isChange: true,
+      run: async (by) => run(service, { by, preconditions: await service.admit(header) }),
+    });
   }
 
   private service(): OperatorService {
@@ -197,7 +205,7 @@ function readNodeAct([, encoded = "", act]: RegExpExecArray, fields: Fields): Ch
     if (successor === null) throw badRequest('"by" must name the learner that takes its place');
     return {
       what: `replace ${node} by ${successor}`,
-      run: (service, by) => service.replace(node, successor, by),
+      run: (service, terms) => service.replace(node, successor, terms),
     };
   }
   demandKnown(fields, ["status", "force"]);
@@ -208,7 +216,7 @@ function readNodeAct([, encoded = "", act]: RegExpExecArray, fields: Fields): Ch
   return {
     what: `${status === "isolated" ? "isolate" : "reinstate"} ${node}${force ? " by force" : ""}`,
     endsOutage: status === "active",
-    run: (service, by) => service.setStatus(node, status, { force, by }),
+    run: (service, terms) => service.setStatus(node, status, { force, ...terms }),
   };
 }
 
@@ -218,7 +226,7 @@ function readStepDown(fields: Fields): Change {
   const force = readSwitch(fields, "force");
   return {
     what: `step down${to === null ? "" : ` for ${to}`}${force ? " by force" : ""}`,
-    run: (service) => service.stepDown(to, force),
+    run: (service, { preconditions }) => service.stepDown(to, force, preconditions),
   };
 }
 
@@ -232,7 +240,7 @@ function readAutopilotChange(fields: Fields): Change {
   };
   return {
     what: `set the autopilot to ${JSON.stringify(change)}`,
-    run: (service, by) => service.setAutopilot(change, by),
+    run: (service, { by }) => service.setAutopilot(change, by),
   };
 }
 

@@ -3,6 +3,7 @@
  * prints it, and a rejection lists each of its reasons.
  */
 
+import { unknownOutcomeText } from "@quorate/foundation";
 import {
   type AutopilotState,
   autopilotRequester,
@@ -12,10 +13,12 @@ import {
   MemberError,
   type MemberErrorCode,
   type PeerStatus,
+  type Preconditions,
 } from "@quorate/member";
 import type { Result } from "@quorate/store";
 import { peerUrlOf } from "../services/cluster.ts";
 import type { ConnectionDrain } from "./connection-drain.ts";
+import { admitPreconditions, issueDeadline } from "./precondition-header.ts";
 
 /**
  * A member's status as seen by the responding member: `isolated` by an operator, `unreachable`, `unstarted` (added
@@ -46,7 +49,12 @@ export type NodesView = {
   readonly leader: string | null;
   readonly term: number;
   readonly nodes: readonly NodeView[];
+  /** For the preconditions of a change that follows at once. */
+  readonly deadline: string;
 };
+
+/** The requester of a change, and its checked preconditions. */
+export type ActionTerms = { readonly by: string; readonly preconditions: Preconditions };
 
 /** A member by ID and name. */
 export type NamedNode = { readonly id: string; readonly name: string };
@@ -198,7 +206,18 @@ export class OperatorService {
         clientURLs: peer.clientUrls,
       };
     });
-    return { id: hexOf(member.id), leader: lead === 0 ? null : hexOf(lead), term, nodes };
+    return {
+      id: hexOf(member.id),
+      leader: lead === 0 ? null : hexOf(lead),
+      term,
+      nodes,
+      deadline: issueDeadline(member),
+    };
+  }
+
+  /** Checks the header with the preconditions of a change. @throws OperatorError */
+  admit(header: string): Promise<Preconditions> {
+    return this.withRemedy("", () => admitPreconditions(this.member, header));
   }
 
   /** Works without a quorum. @throws OperatorError in a static cluster */
@@ -239,7 +258,7 @@ export class OperatorService {
 
   /** Resolves when this member has applied the change. @throws OperatorError */
   async setAutopilot(change: Partial<AutopilotState>, by: string): Promise<AutopilotView> {
-    await this.withRemedy("", () => this.member.setAutopilot(change, { by }));
+    await this.change("", () => this.member.setAutopilot(change, { by }));
     return this.withRemedy("", () => this.member.read(() => this.autopilot()));
   }
 
@@ -264,10 +283,10 @@ export class OperatorService {
   async setStatus(
     idOrName: string,
     status: "active" | "isolated",
-    { force, by }: { readonly force: boolean; readonly by: string },
+    options: ActionTerms & { readonly force: boolean },
   ): Promise<NamedNode & { readonly status: "active" | "isolated" }> {
     const id = this.find(idOrName);
-    await this.withRemedy(isolateRemedy, () => this.member.setStatus(id, status, { force, by }));
+    await this.change(isolateRemedy, () => this.member.setStatus(id, status, options));
     return { ...this.named(id), status };
   }
 
@@ -290,14 +309,22 @@ export class OperatorService {
    * Transfers leadership, and resolves with the new leader.
    * @throws OperatorError
    */
-  async stepDown(to: string | null, force: boolean): Promise<{ readonly leader: NamedNode }> {
+  async stepDown(
+    to: string | null,
+    force: boolean,
+    preconditions: Preconditions,
+  ): Promise<{ readonly leader: NamedNode }> {
     const options = to === null ? { force } : { force, to: this.find(to) };
-    const lead = await this.withRemedy(stepDownRemedy, () => this.member.stepDown(options));
+    const lead = await this.change(stepDownRemedy, () => this.member.stepDownIf(preconditions, options));
     return { leader: this.named(lead) };
   }
 
   /** Lets a learner that has caught up take a member's place. @throws OperatorError */
-  async replace(old: string, successor: string, by: string): Promise<{ readonly removed: NamedNode }> {
+  async replace(
+    old: string,
+    successor: string,
+    terms: ActionTerms,
+  ): Promise<{ readonly removed: NamedNode }> {
     const [from, to] = [this.find(old), this.find(successor)];
     const removed = this.named(from);
     // The leader rejects a successor that is not a learner.
@@ -307,7 +334,7 @@ export class OperatorService {
       await this.drain.ask(from, "leave");
     }
     try {
-      await this.withRemedy("", () => this.member.swapMember(from, to, { by }));
+      await this.change("", () => this.member.swapMember(from, to, terms));
     } catch (error) {
       if (isLearner) await this.drain.ask(from, "stay");
       throw error;
@@ -356,6 +383,16 @@ export class OperatorService {
     return { id: hexOf(id), name: this.member.members().find((each) => each.id === id)?.name ?? "" };
   }
 
+  /** A change that may have taken effect fails with the status 504, so that no client takes it for rejected. */
+  private change<Value>(remedy: string, run: () => Promise<Value>): Promise<Value> {
+    return this.withRemedy(remedy, () =>
+      run().catch((error: unknown) => {
+        if (!(error instanceof MemberError) || error.definite) throw error;
+        throw new OperatorError(504, error.code, unknownOutcomeText(this.inWords(error.message)));
+      }),
+    );
+  }
+
   private async withRemedy<Value>(remedy: string, run: () => Promise<Value>): Promise<Value> {
     try {
       return await run();
@@ -364,7 +401,7 @@ export class OperatorService {
       const { code, message, reasons } = error;
       throw new OperatorError(statuses[code] ?? 409, code, this.inWords(message), {
         reasons: reasons.map((text) => this.inWords(text)),
-        remedy: code === "refused" ? remedy : "",
+        remedy: code === "refused" && reasons.length > 0 ? remedy : "",
       });
     }
   }

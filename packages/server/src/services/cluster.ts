@@ -7,8 +7,10 @@
 
 import type * as etcd from "@quorate/etcd-api";
 import { clusterService } from "@quorate/etcd-api";
+import { preconditionsHeader } from "@quorate/foundation";
 import { type ChangeOptions, type MemberInfo, newMemberId } from "@quorate/member";
 import type { CallContext, Router } from "@quorate/rpc";
+import { admitPreconditions } from "../operator/precondition-header.ts";
 import { etcdError } from "../protocol/error-table.ts";
 import type { ServerCore } from "./core.ts";
 
@@ -25,7 +27,7 @@ export function registerCluster(router: Router, core: ServerCore): void {
     await core.storeMember.member.addMember(
       { id, addresses },
       {
-        ...changeOptions(core, context),
+        ...(await changeOptions(core, context)),
         ...(request.isLearner ? { as: "learner", learnersMax } : { as: "voter-later" }),
       },
     );
@@ -43,7 +45,7 @@ export function registerCluster(router: Router, core: ServerCore): void {
 
   router.unary(methods.memberRemove, async (request, context) => {
     const id = numberOf(request.id);
-    await core.storeMember.member.removeMember(id, changeOptions(core, context));
+    await core.storeMember.member.removeMember(id, await changeOptions(core, context));
     const members = await membersAfter(core, context, (all) => all.every((member) => member.id !== id));
     // A member that removed itself may never receive the confirmation.
     return { header: core.header(0), members: members.filter((member) => member.id !== request.id) };
@@ -52,7 +54,7 @@ export function registerCluster(router: Router, core: ServerCore): void {
   router.unary(methods.memberUpdate, async (request, context) => {
     const id = numberOf(request.id);
     const addresses = addressesOf(request.peerURLs);
-    await core.storeMember.member.updateMember({ id, addresses }, changeOptions(core, context));
+    await core.storeMember.member.updateMember({ id, addresses }, await changeOptions(core, context));
     const isUpdated = (member: MemberInfo): boolean =>
       member.id === id && member.addresses.join() === addresses.join();
     const members = await membersAfter(core, context, (all) => all.some(isUpdated));
@@ -66,7 +68,7 @@ export function registerCluster(router: Router, core: ServerCore): void {
     if (find() === undefined) await core.storeMember.confirm(core.callOptions(context));
     // To etcd's clients, a member that was added as a voter is one already.
     if (find()?.awaitsVote === true) throw etcdError("memberNotLearner");
-    await member.promoteMember(id, changeOptions(core, context));
+    await member.promoteMember(id, await changeOptions(core, context));
     const isVoter = (): boolean => member.status().config.voters.includes(id);
     return { header: core.header(0), members: await membersAfter(core, context, isVoter) };
   });
@@ -77,9 +79,12 @@ export function registerCluster(router: Router, core: ServerCore): void {
   });
 }
 
-function changeOptions(core: ServerCore, context: CallContext): ChangeOptions {
+async function changeOptions(core: ServerCore, context: CallContext): Promise<ChangeOptions> {
   const { timeoutMs } = core.callOptions(context);
-  return { by: `client ${context.peer}`, timeoutMs: timeoutMs ?? core.requestTimeoutMs };
+  const header = context.metadata(preconditionsHeader);
+  const preconditions =
+    header === null ? undefined : await admitPreconditions(core.storeMember.member, header);
+  return { by: `client ${context.peer}`, timeoutMs: timeoutMs ?? core.requestTimeoutMs, preconditions };
 }
 
 /** Converts a member ID to a number. An ID that is too large matches no member. */
