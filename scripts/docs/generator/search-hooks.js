@@ -15,7 +15,7 @@ let loading = null;
 
 /** Rspress calls this for each query, with its own results as the first group. */
 export async function onSearch(query, [{ result }]) {
-  loading ??= loadIndex().catch((error) => {
+  loading ??= loadIndex().catch((/** @type {unknown} */ error) => {
     loading = null;
     throw error;
   });
