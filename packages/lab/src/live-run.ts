@@ -139,7 +139,8 @@ class Trial {
         ? ofHistory.verdict
         : ofMembers;
     this.results.set("linearizability", "inconclusive");
-    if (ofHistory.verdict.kind !== "unknown") this.note("linearizability", ofHistory.verdict.kind === "pass");
+    if (ofHistory.verdict.kind === "violation") this.note("linearizability", false);
+    else if (ofHistory.verdict.kind === "pass" && this.workload.acknowledged.length > 0) this.note("linearizability", true);
     const search = ofHistory.verdict.kind === "unknown" ? "not finished" : "ok";
     return {
       record: this.record(verdict, measurement, search),
@@ -217,6 +218,11 @@ class Trial {
     try {
       await workload.readAll();
       const lost = await findLost((members[0] as LiveMember).client, workload.acknowledged);
+      if (workload.acknowledged.length === 0)
+        return {
+          kind: "unknown",
+          text: "no write was acknowledged, so there was nothing to check; give the clients time without a fault",
+        };
       this.note("S12", lost === null);
       if (lost !== null) return violation("S12", lost);
       const digests = await digestsOf(members, prefix);
@@ -258,8 +264,7 @@ class Trial {
     search: RunRecord["figures"]["search"],
   ): LiveRun["record"] {
     const { name, seed, contract, faults, safetyMs } = this.scenario.plan;
-    const { candidaciesInTerm: _, ...limits } = this.scenario.thresholds;
-    const thresholds = compareWithThresholds(limits, measurement);
+    const thresholds = compareWithThresholds(this.scenario.thresholds, measurement);
     if (thresholds.length > 0) this.note("thresholds", describeBroken(thresholds) === null);
     const missed = faults.filter((fault) => fault.atMs < safetyMs && !this.begun.has(fault));
     const untried =

@@ -94,7 +94,7 @@ class ScenarioCommand {
       ...(options.logs === undefined ? {} : { listen: logFiles(options.logs, this.scenarios.length > 1) }),
     });
     const { report, measurement } = run;
-    const results = measurement === null ? [] : compareWithThresholds(thresholds, measurement);
+    const results = compareWithThresholds(thresholds, measurement);
     const problem = compareWithExpected(scenario, report) ?? describeBroken(results);
     recordStore.add(recordOf(run, { problem, replay: this.replay, thresholds: results }));
     tally.add(run, "", problem === null);

@@ -3,7 +3,7 @@
  */
 
 import { bytesText } from "@quorate/foundation";
-import { type Outage, type RunMeasurement, recoveriesMs, type Spread } from "../measure/measurement.ts";
+import { type Outage, type RunMeasurement, recoveriesMs, type Spread, spreadOf } from "../measure/measurement.ts";
 import { type CoverageCounts, expectedMarks } from "../observe/coverage.ts";
 import { isPairMark, memberEvents, memberStates, pairMark, pairName } from "../plan/pairs.ts";
 import { countText, percentText, timeText } from "./number-format.ts";
@@ -84,9 +84,11 @@ function tiles(
   if (isLive !== true)
     all.push(tile(`${countText(virtualMs / Math.max(wallMs, 1))} ×`, "speed-up over real time"));
   if (measured !== null) {
-    const { recoveryMs, requests, lagMaxMs } = measured;
+    const { recoveryMs, requests, lagMaxMs, lost } = measured;
+    const unrecovered = lost.reduce((sum, cause) => sum + cause.failed, 0);
     const asked = requests.writes + requests.reads;
     all.push(
+      ...(unrecovered === 0 ? [] : [tile(countText(unrecovered), "not recovered", true)]),
       ...recoveryRows(recoveryMs)
         .slice(0, 2)
         .map(([name, value]) => tile(value, name)),
@@ -133,9 +135,10 @@ function checksSection({ checks }: ReportSummary): Markup | null {
 function thresholdsSection(records: readonly RunRecord[]): Markup | null {
   const rows = records.flatMap(({ name, thresholds }) =>
     thresholds.map(({ title, unit, limit, measured, isBroken }) => {
-      const value = Number.isInteger(measured) ? String(measured) : measured.toFixed(measured < 10 ? 2 : 1);
-      const verdict = isBroken ? markup`<td class="bad">above</td>` : markup`<td class="good">within</td>`;
-      return markup`<tr><td>${name}</td><td>${title}</td><td class="number">${value} ${unit}</td><td class="number">${limit} ${unit}</td>${verdict}</tr>`;
+      const value =
+        measured === null ? "–" : `${Number.isInteger(measured) ? measured : measured.toFixed(measured < 10 ? 2 : 1)} ${unit}`;
+      const verdict = isBroken ? markup`<td class="bad">${measured === null ? "missing" : "above"}</td>` : markup`<td class="good">within</td>`;
+      return markup`<tr><td>${name}</td><td>${title}</td><td class="number">${value}</td><td class="number">${limit} ${unit}</td>${verdict}</tr>`;
     }),
   );
   if (rows.length === 0) return null;
@@ -187,7 +190,8 @@ const legend = markup`<div class="legend">${[...swatches, ...families].map(
 
 function runStatistics({ requests, lag, elections, outages }: RunMeasurement): Markup {
   const asked = requests.writes + requests.reads;
-  const recovery = Math.max(0, ...recoveriesMs({ outages }));
+  const recoveries = recoveriesMs({ outages });
+  const longest = recoveries.length < outages.length ? "not recovered" : timeText(spreadOf(recoveries).max);
   const facts: readonly Row[] = [
     ["requests", `${countText(asked)}, ${percentText(asked - requests.answered, asked)} without a response`],
     ["writes rejected, unknown", `${countText(requests.refused)}, ${countText(requests.unknown)}`],
@@ -200,7 +204,7 @@ function runStatistics({ requests, lag, elections, outages }: RunMeasurement): M
           "leaders, candidacies",
           `${elections.leaders}, ${elections.candidacies} in ${counted(elections.terms, "term")}`,
         ],
-    ["leaders lost, longest recovery", `${outages.length}, ${recovery === 0 ? "–" : timeText(recovery)}`],
+    ["leaders lost, longest recovery", `${outages.length}, ${longest}`],
     ["lag, mean", `${lag.meanEntries.toFixed(1)} entries, ${timeText(lag.meanMs)}`],
     [
       "lag, largest",
