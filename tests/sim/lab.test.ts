@@ -70,6 +70,17 @@ for (const line of commandsOf("guide-failure-handling")) {
   });
 }
 
+test("a cluster that never recovers fails its recovery threshold, in the simulator and the lab", async () => {
+  const faults = [{ kind: "pod-failure", atMs: 1000, selector: { mode: "all" } }];
+  const scenario = { name: "outage", members: 1, safetyMs: 1500, faults, thresholds: { recoveryMaxMs: 500 } };
+  writeFileSync(join(folder, "outage.json"), JSON.stringify(scenario));
+  for (const command of ["sim", "lab"]) {
+    const { code, said } = await quorate(`${command} --scenario outage.json --out outage`);
+    assert.match(said, /threshold recoveryMaxMs: the cluster did not recover/);
+    assert.equal(code, 6);
+  }
+});
+
 test("the scenarios in what-happens-when.md exist and pass", async () => {
   const lines = commandsOf("what-happens-when");
   assert.equal(lines.length, 7);

@@ -9,6 +9,7 @@ import { ClientError } from "@quorate/client";
 import {
   compareWithThresholds,
   describeBroken,
+  describeMissedFaults,
   describeVerdict,
   type Fault,
   memberName,
@@ -101,7 +102,7 @@ class Trial {
   private readonly meter: RunMeter;
   private readonly workload: Workload;
   private readonly beganMs = performance.now();
-  private readonly begun = new Set<Fault>();
+  private readonly injected: string[] = [];
   /** By the keys of `checkTitles`. A check without an entry was not run. */
   private readonly results = new Map<string, CheckResult>();
   private sha256: string | null = null;
@@ -140,7 +141,8 @@ class Trial {
         : ofMembers;
     this.results.set("linearizability", "inconclusive");
     if (ofHistory.verdict.kind === "violation") this.note("linearizability", false);
-    else if (ofHistory.verdict.kind === "pass" && this.workload.acknowledged.length > 0) this.note("linearizability", true);
+    else if (ofHistory.verdict.kind === "pass" && this.workload.acknowledged.length > 0)
+      this.note("linearizability", true);
     const search = ofHistory.verdict.kind === "unknown" ? "not finished" : "ok";
     return {
       record: this.record(verdict, measurement, search),
@@ -186,10 +188,11 @@ class Trial {
       random: this.streams.stream(`fault ${id}`),
     };
     for (await pause(atMs - this.nowMs, over); !over.aborted; await pause(pollEveryMs, over)) {
-      const ends = await beginFault(fault, stage);
-      if (ends.length === 0) continue;
-      this.begun.add(fault);
-      this.see(0, { kind: "fault", id, what: kind, on: true });
+      const injection = await beginFault(fault, stage);
+      if (injection === null) continue;
+      const { whom, ends } = injection;
+      this.injected.push(id);
+      this.see(0, { kind: "fault-hit", id, what: kind, whom });
       await pause(durationMs ?? this.scenario.plan.safetyMs, over);
       await Promise.all(ends.map(async (end) => end()));
       this.see(0, { kind: "fault", id, what: "", on: false });
@@ -263,14 +266,10 @@ class Trial {
     measurement: RunMeasurement,
     search: RunRecord["figures"]["search"],
   ): LiveRun["record"] {
-    const { name, seed, contract, faults, safetyMs } = this.scenario.plan;
+    const { name, seed, contract, safetyMs } = this.scenario.plan;
     const thresholds = compareWithThresholds(this.scenario.thresholds, measurement);
     if (thresholds.length > 0) this.note("thresholds", describeBroken(thresholds) === null);
-    const missed = faults.filter((fault) => fault.atMs < safetyMs && !this.begun.has(fault));
-    const untried =
-      missed.length === 0
-        ? null
-        : `these faults selected no member and were not injected: ${missed.map(({ id, kind }) => `${id} (${kind})`).join(", ")}`;
+    const untried = describeMissedFaults(this.scenario.plan, this.injected);
     const moments = [...this.workload.acknowledged.map(({ atMs }) => atMs), safetyMs];
     const unansweredMs = moments.reduce(
       (most, atMs, place) => Math.max(most, atMs - (moments[place - 1] ?? 0)),
@@ -287,7 +286,7 @@ class Trial {
       })),
       problem: verdict.kind === "pass" ? (untried ?? describeBroken(thresholds)) : describeVerdict(verdict),
       figures: {
-        ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.begun.size },
+        ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.injected.length },
         ...{ committed: measurement.timeline?.committed ?? 0, entries: 0, observations: 0, envelopes: 0 },
         liveness: "asked",
       },

@@ -266,15 +266,14 @@ test("the timeline shows roles, pauses, exits and faults", () => {
       [15, 1, life("paused")],
       [20, 0, { kind: "fault", id: "f1", what: "pod-kill", on: true }],
       [20, 1, life("killed", "by hand")],
+      [20, 0, { kind: "fault-hit", id: "f1", what: "pod-kill", whom: "a" }],
       [30, 0, { kind: "fault", id: "f1", what: "", on: false }],
       [30, 1, life("started")],
     ],
     { ...calm, faults: [fault] },
     40,
   );
-  assert.deepEqual(timeline?.faults, [
-    { id: "f1", kind: "pod-kill", whom: "the leader", fromMs: 20, toMs: 30 },
-  ]);
+  assert.deepEqual(timeline?.faults, [{ id: "f1", kind: "pod-kill", whom: "a", fromMs: 20, toMs: 30 }]);
   assert.deepEqual(
     timeline?.lanes.map(({ member }) => member),
     ["a", "b"],

@@ -33,10 +33,10 @@ function lateWays(world: World, lane: LaneName): string[] {
 function begun(more: { readonly direction?: "to" | "from" | "both"; readonly target?: Selector }): string[] {
   const world = new World(swarmPlan(1, { members: 3, hasFaults: false }), storeSubject);
   const kind = { kind: "network-delay", latencyMs: 5000, jitterMs: 0, ...more } as const;
-  const undo = beginNetworkFault(fault(kind), world, world.streams.stream("fault"));
-  assert.ok(undo !== null);
+  const injection = beginNetworkFault(fault(kind), world, world.streams.stream("fault"));
+  assert.ok(injection !== null);
   const late = lateWays(world, "bulk");
-  undo();
+  injection.undo();
   // Another lane: on the first nothing overtakes what is late already.
   assert.deepEqual(lateWays(world, "urgent"), []);
   return late;
@@ -55,9 +55,9 @@ test("overlapping snapshot delays add up, and are removed when their faults end"
   const world = new World(swarmPlan(1, { members: 3, hasFaults: false }), storeSubject);
   const begin = (byMs: number) =>
     beginNetworkFault(fault({ kind: "x-slow-snapshots", byMs }), world, world.streams.stream("fault"));
-  const undos = [begin(100), begin(50)];
+  const injections = [begin(100), begin(50)];
   assert.equal(world.network.snapshotDelayUs, 150_000);
-  for (const undo of undos) undo?.();
+  for (const injection of injections) injection?.undo();
   assert.equal(world.network.snapshotDelayUs, 0);
 });
 

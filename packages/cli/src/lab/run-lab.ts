@@ -143,7 +143,9 @@ function cellsOf({ record: { problem, figures, measurement }, sha256 }: LiveRun)
       `${calls}`,
       `${((100 * (calls - answered)) / Math.max(1, calls)).toFixed(1)} %`,
     ],
-    measurement?.outages.some(({ recoveredAtMs }) => recoveredAtMs === null) ? "never" : time(Math.max(-1, ...(measurement === null ? [] : recoveriesMs(measurement)))),
+    measurement?.outages.some(({ recoveredAtMs }) => recoveredAtMs === null)
+      ? "never"
+      : time(Math.max(-1, ...(measurement === null ? [] : recoveriesMs(measurement)))),
     ...[time(unansweredMs), time(measurement?.lag.maxMs), sha256?.slice(0, 8) ?? "–"],
   ];
 }

@@ -40,12 +40,21 @@ export class RunTimeline {
   private readonly preVotes = new Map<number, number>();
   /** The members that the simulator killed when the planned faults had ended. */
   private readonly lastKills: number[] = [];
+  private readonly activeFaults = new Set<string>();
   private configIndex = 0;
 
   constructor(world: World, plan: Plan) {
     this.world = world;
     this.plan = plan;
-    world.witness.subscribe(this.take, ["fault", "ways", "life", "raft", "config", "liveness-begun"]);
+    world.witness.subscribe(this.take, [
+      "fault",
+      "fault-hit",
+      "ways",
+      "life",
+      "raft",
+      "config",
+      "liveness-begun",
+    ]);
   }
 
   /** One line for each event, with its virtual time. */
@@ -66,7 +75,12 @@ export class RunTimeline {
   private describe(observation: Observation): string | null {
     switch (observation.kind) {
       case "fault":
-        return this.describeFault(observation);
+        return !observation.on && this.activeFaults.delete(observation.id)
+          ? this.describeFault(observation.id, false)
+          : null;
+      case "fault-hit":
+        this.activeFaults.add(observation.id);
+        return this.describeFault(observation.id, true);
       case "ways":
         return this.describeLinks(observation);
       case "config":
@@ -86,7 +100,7 @@ export class RunTimeline {
     }
   }
 
-  private describeFault({ id, on }: Of<"fault">): string | null {
+  private describeFault(id: string, on: boolean): string | null {
     const fault = this.plan.faults.find((planned) => planned.id === id);
     if (fault === undefined || reportedByEffect.has(fault.kind)) return null;
     if (fault.kind === "x-membership") return on ? `a membership change is requested: ${fault.change}` : null;

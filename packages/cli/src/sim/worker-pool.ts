@@ -322,6 +322,7 @@ class WorkerPool {
           unansweredMs: null,
           liveness: "not reached",
         },
+        injected: [],
         coverage: new Map(),
       },
       measurement: null,

@@ -3,7 +3,14 @@
  */
 
 import { Role } from "@quorate/raft";
-import { type Fault, faultyLinks, type RandomStream, select } from "@quorate/sim";
+import {
+  describeLinks,
+  describeMembers,
+  type Fault,
+  faultyLinks,
+  type RandomStream,
+  select,
+} from "@quorate/sim";
 import type { Workload } from "../clients/workload.ts";
 import { LabError } from "../lab-error.ts";
 import type { LiveCluster } from "../members/live-cluster.ts";
@@ -21,28 +28,35 @@ export type Stage = {
   readonly random: RandomStream;
 };
 
+/** A fault in progress: the members or links that it hit, and the functions that end it. */
+type Injection = { readonly whom: string; readonly ends: readonly End[] };
+
 const loadEveryMs = 10;
 
-/** Begins a fault, and resolves with the functions that end it; none if it selected no member. @throws LabError */
-export async function beginFault(fault: Fault, stage: Stage): Promise<readonly End[]> {
+/** Begins a fault, or resolves with null if it finds no target. @throws LabError */
+export async function beginFault(fault: Fault, stage: Stage): Promise<Injection | null> {
   const { cluster, random } = stage;
   const ways = faultyLinks(fault, cluster, random);
   if (ways !== null) {
     const places = ways.pairs.map(([from, to]) => [from.id - 1, to.id - 1] as const);
-    return places.length === 0 || cluster.network === null
-      ? []
-      : [cluster.network.afflict(places, ways.wayFault)];
+    const whom = describeLinks(ways.pairs, cluster);
+    return whom === null || cluster.network === null
+      ? null
+      : { whom, ends: [cluster.network.afflict(places, ways.wayFault)] };
   }
   // All members share one machine, so the selection does not matter.
-  if (fault.kind === "stress-cpu") return [beginStress(fault.workers, 0)];
-  if (fault.kind === "stress-memory") return [beginStress(1, fault.mebibytes)];
+  if (fault.kind === "stress-cpu") return { whom: "all members", ends: [beginStress(fault.workers, 0)] };
+  if (fault.kind === "stress-memory") return { whom: "all members", ends: [beginStress(1, fault.mebibytes)] };
   if (fault.kind === "x-transfer-leadership") return handOver(stage);
-  const begun = await Promise.allSettled(
-    select(fault.selector, cluster, random).map((member) => beginAt(member, fault, stage)),
+  const members = select(fault.selector, cluster, random).filter(
+    ({ process }) => fault.kind !== "x-event-loop-pause" || process?.pid !== null,
   );
+  const whom = describeMembers(members);
+  if (whom === null) return null;
+  const begun = await Promise.allSettled(members.map((member) => beginAt(member, fault, stage)));
   const ends = begun.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
   const failed = begun.find((one) => one.status === "rejected");
-  if (failed === undefined) return ends;
+  if (failed === undefined) return { whom, ends };
   for (const end of ends) await end();
   throw failed.reason;
 }
@@ -78,11 +92,13 @@ async function beginAt(member: LiveMember, fault: Fault, { cluster, workload }: 
   }
 }
 
-async function handOver({ cluster, random }: Stage): Promise<readonly End[]> {
+async function handOver({ cluster, random }: Stage): Promise<Injection | null> {
   const leader = cluster.members.find(({ view }) => view?.role === Role.leader);
   const successor = select({ mode: "x-role", value: "follower" }, cluster, random)[0]?.memberId ?? null;
-  if (leader === undefined || successor === null) return [];
-  return (await orNull(leader.client.maintenance.moveLeader(successor))) === null ? [] : [() => undefined];
+  if (leader === undefined || successor === null) return null;
+  return (await orNull(leader.client.maintenance.moveLeader(successor))) === null
+    ? null
+    : { whom: leader.name, ends: [] };
 }
 
 function repeat(everyMs: number, act: () => void): End {

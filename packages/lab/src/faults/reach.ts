@@ -45,7 +45,9 @@ export function checkRunnable({ plan, expect, thresholds }: Scenario, target: Ta
       `${plan.name}: the lab runs only key-value scenarios that have the contract "safe" and are expected to pass; run this one with quorate sim`,
     );
   if (thresholds.candidaciesInTerm !== undefined)
-    throw new LabError(`${plan.name}: the lab cannot measure candidaciesInTerm; remove that threshold, or use quorate sim`);
+    throw new LabError(
+      `${plan.name}: the lab cannot measure candidaciesInTerm; remove that threshold, or use quorate sim`,
+    );
   for (const fault of plan.faults) {
     const obstacle = obstacleTo(fault, target);
     if (obstacle !== null) throw new LabError(`${plan.name}: fault ${fault.id} (${fault.kind}) ${obstacle}`);
@@ -72,12 +74,10 @@ function obstacleTo(fault: Fault, target: Target): string | null {
 }
 
 /** How a live run of the scenario differs from a simulated one, one line for each difference. */
-export function remarksOn({ plan, expect }: Scenario): readonly string[] {
+export function remarksOn({ plan }: Scenario): readonly string[] {
   const unused = [
     ...Object.keys(plan.settings).filter((name) => name !== "timing"),
     ...Object.keys(plan.workload.parameters).filter((name) => name !== "timeoutMs"),
-    ...(expect.never === undefined ? [] : ["expect.never"]),
-    ...(expect.unansweredMs === null ? [] : ["expect.unansweredMs"]),
   ];
   const losesPower = plan.faults.some((fault) => fault.kind === "pod-kill" && fault.losesPower);
   return [

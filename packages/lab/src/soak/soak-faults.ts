@@ -90,8 +90,9 @@ export async function injectFaults(deps: SoakFaultsDeps, signal: AbortSignal): P
     if (signal.aborted) return;
     const durationMs = drawMs();
     const names = kind === "client pause" ? "some applications" : victims.map(({ name }) => name).join(", ");
+    const ends = victims.length === 0 ? [] : inject({ testbed, links, victims, random });
+    if (ends.length === 0) continue;
     onFault(kind, `${kind} of ${names} for ${durationMs} ms`);
-    const ends = inject({ testbed, links, victims, random });
     await wait(durationMs);
     for (const end of ends) end();
   }

@@ -102,6 +102,8 @@ export class Recording {
   private readonly byNode = new Map<NodeId, Track>();
   private readonly flights: Flight[] = [];
   private longestFlightUs = 0;
+  /** The fault that began last. It joins `faults` only if it hits a target. */
+  private begun: Recording["faults"][number] | null = null;
   private isOver = false;
 
   constructor(simulation: Simulation) {
@@ -161,14 +163,15 @@ export class Recording {
     const { atUs } = observation;
     if (observation.kind === "fault") {
       const { id, what: kind, on } = observation;
-      if (on) this.faults.push({ id, kind, atUs, untilUs: Number.POSITIVE_INFINITY, cuts: [], victims: [] });
+      if (on) this.begun = { id, kind, atUs, untilUs: Number.POSITIVE_INFINITY, cuts: [], victims: [] };
       else for (const span of this.faults) if (span.id === id) span.untilUs = atUs;
       const text = describeFault(this.faults.findLast((span) => span.id === id)?.kind ?? kind, on);
       if (text !== null) this.lines.push({ atUs, text });
     }
     // A fault's effects are observed at the moment it begins.
-    const span = this.faults.at(-1);
+    const span = this.begun;
     if (span?.atUs !== atUs) return;
+    if (observation.kind === "fault-hit") this.faults.push(span);
     if (observation.kind === "life") span.victims.push(world.nameOf(observation.node));
     if (observation.kind === "ways" && observation.on && observation.isCut === true)
       span.cuts.push(...observation.ways.map((way) => way.map((id) => world.nameOf(id)).join(">")));

@@ -44,6 +44,8 @@ export type RunReport = {
   readonly hash: number;
   readonly virtualUs: number;
   readonly figures: RunStatistics;
+  /** The IDs of the plan's faults that hit a target. */
+  readonly injected: readonly string[];
   /** How often each kind of event occurred. */
   readonly coverage: CoverageCounts;
 };
@@ -148,11 +150,12 @@ export class Simulation {
         unknown: countOf("unknown"),
         search: workload.search,
         unansweredMs: this.gap.longestMs(world.time.nowUs),
-        faults: this.faults.begun,
+        faults: this.faults.injected.length,
         committed: world.ghost.lastCommitted,
         envelopes: world.network.sent,
         liveness: this.liveness,
       },
+      injected: this.faults.injected,
       coverage: new Map([...this.coverage.counts, ...world.situations.counts]),
     };
   }

@@ -1,5 +1,6 @@
 /**
- * Injects each fault of a plan at its time, and ends it.
+ * Injects each fault of a plan at its time, and ends it. A fault that finds no target does not wait: that would shift every
+ * recorded run. `describeMissedFaults` fails the scenario instead.
  */
 
 import type { NodeId } from "@quorate/raft";
@@ -10,16 +11,16 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { beginMachineFault } from "./machine-faults.ts";
 import { beginMembershipFault } from "./membership-faults.ts";
-import { beginNetworkFault, type Undo } from "./network-faults.ts";
-import { select } from "./selection.ts";
+import { beginNetworkFault, type Injection, type Undo } from "./network-faults.ts";
+import { describeMembers, select } from "./selection.ts";
 
-/** A user-defined fault: starts on the selected machines, and returns how to stop it. */
+/** A user-defined fault: starts on the selected machines, and returns how to stop it, or null if it found no target. */
 export type CustomFault = (context: {
   readonly world: World;
   readonly machines: readonly Machine[];
   readonly parameters: unknown;
   readonly random: RandomStream;
-}) => Undo;
+}) => Undo | null;
 
 /** Custom faults, by the names that plans use. */
 export type CustomFaults = Readonly<Record<string, CustomFault>>;
@@ -28,8 +29,8 @@ export type CustomFaults = Readonly<Record<string, CustomFault>>;
 const momentsUs = [0, 0, 0, 0, 300, 2000, 20_000] as const;
 
 export class FaultDriver {
-  /** Faults that began. */
-  begun = 0;
+  /** The IDs of the faults that hit a target. */
+  readonly injected: string[] = [];
   private readonly world: World;
   private readonly custom: CustomFaults;
   private readonly active = new Map<string, Undo>();
@@ -106,12 +107,16 @@ export class FaultDriver {
 
   private beginNow(fault: Fault): void {
     if (this.isOver) return;
-    this.begun++;
     const { witness, streams, time } = this.world;
     const { id, kind, durationMs } = fault;
     witness.see(0, { kind: "fault", id, what: kind, on: true });
     const random = streams.stream(`fault ${id}`);
-    this.active.set(id, this.beginFault(fault, random));
+    const { undo, whom } = this.beginFault(fault, random);
+    this.active.set(id, undo);
+    if (whom !== null) {
+      this.injected.push(id);
+      witness.annotate({ kind: "fault-hit", id, what: kind, whom });
+    }
     if (durationMs !== null) time.after(durationMs * 1000, Priority.fault, () => this.undo(id));
   }
 
@@ -123,21 +128,33 @@ export class FaultDriver {
     this.world.witness.see(0, { kind: "fault", id, what: "", on: false });
   }
 
-  private beginFault(fault: Fault, random: RandomStream): Undo {
+  private beginFault(fault: Fault, random: RandomStream): Injection {
     const { world } = this;
     const ofNetwork = beginNetworkFault(fault, world, random);
     if (ofNetwork !== null) return ofNetwork;
     const machines = select(fault.selector, world, random);
-    if (beginMembershipFault(fault, machines, world, random)) return () => undefined;
+    if (
+      fault.kind === "x-transfer-leadership" ||
+      fault.kind === "x-wipe-and-rejoin" ||
+      fault.kind === "x-membership"
+    )
+      return { undo: () => undefined, whom: beginMembershipFault(fault, machines, world, random) };
     if (fault.kind === "x-custom") {
-      const { parameters } = fault;
-      return this.custom[fault.name]?.({ world, machines, parameters, random }) ?? (() => undefined);
+      const { name, parameters } = fault;
+      const undo = this.custom[name]?.({ world, machines, parameters, random });
+      return { undo: undo ?? (() => undefined), whom: undo === null || machines.length === 0 ? null : name };
     }
-    const undos = machines
-      .map((machine) => beginMachineFault(fault, machine, world, random))
-      .filter((undo) => undo !== null);
-    return () => {
-      for (const undo of undos) undo();
+    const needsProcess = fault.kind === "x-event-loop-pause" || fault.kind === "x-isolate";
+    const begun = machines.map((machine) => ({
+      machine,
+      undo: beginMachineFault(fault, machine, world, random),
+    }));
+    const hit = begun.filter(({ machine, undo }) => undo !== null && (machine.isUp || !needsProcess));
+    return {
+      whom: describeMembers(hit.map(({ machine }) => machine)),
+      undo: () => {
+        for (const { undo } of begun) undo?.();
+      },
     };
   }
 }

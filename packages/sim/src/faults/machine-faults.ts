@@ -11,7 +11,7 @@ import type { DiskTrouble } from "../world/machine-disk.ts";
 import type { World } from "../world/world.ts";
 import type { Undo } from "./network-faults.ts";
 
-/** Begins a fault on a machine; null if it is none of these. */
+/** Begins a fault on a machine; null if it is none of these, or the machine is not in a state to suffer it. */
 export function beginMachineFault(
   fault: Fault,
   machine: Machine,
@@ -238,8 +238,8 @@ function beginDiskFault(fault: Fault, machine: Machine, world: World, random: Ra
       return trouble(machine, { what: { kind: "lie" }, perMillion: 5 * often });
     case "x-bit-rot":
       // Not while it starts: the ghost reads the log right behind the recovery, and must find what that found.
-      if (!(machine.isUp && machine.view === null) && world.atlas.charge(machine.id))
-        rot(machine, fault.flips, random);
+      if ((machine.isUp && machine.view === null) || !world.atlas.charge(machine.id)) return null;
+      rot(machine, fault.flips, random);
       return () => undefined;
     default:
       return null;

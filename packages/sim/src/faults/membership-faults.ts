@@ -3,73 +3,83 @@
  * while the workload continues.
  */
 
+import { Role } from "@quorate/raft";
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Fault } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
 import { addressOf, type World } from "../world/world.ts";
-import { candidates } from "./selection.ts";
+import { candidates, describeMembers } from "./selection.ts";
 
 const changeTimeoutMs = 5000;
 /** A cluster does not grow beyond what began by more than so many. */
 const growthMax = 2;
 
-/** Begins a change; false if the fault is none of these. What comes of it shows in the log. */
+type MembershipFault = Extract<
+  Fault,
+  { kind: "x-transfer-leadership" | "x-wipe-and-rejoin" | "x-membership" }
+>;
+
+/** Requests a change, and names the members that it concerns; null if there are none. Its outcome shows in the log. */
 export function beginMembershipFault(
-  fault: Fault,
+  fault: MembershipFault,
   chosen: readonly Machine[],
   world: World,
   random: RandomStream,
-): boolean {
+): string | null {
   switch (fault.kind) {
     case "x-transfer-leadership":
       ask(world, random, (machine) => machine.member?.stepDown({ force: random.chance(500_000) }));
-      return true;
+      return describeMembers(candidates(world).filter(({ view }) => view?.role === Role.leader));
     case "x-wipe-and-rejoin":
-      for (const machine of chosen) wipe(machine, world, random);
-      return true;
-    case "x-membership":
-      change(fault.change, chosen, world, random);
-      return true;
-    default:
-      return false;
+      return describeMembers(chosen.filter((machine) => wipe(machine, world, random)));
+    case "x-membership": {
+      const name = change(fault.change, chosen, world, random);
+      return candidates(world).some(({ member }) => member !== null) ? name : null;
+    }
   }
 }
 
 type Change = Extract<Fault, { kind: "x-membership" }>["change"];
 
-function change(what: Change, chosen: readonly Machine[], world: World, random: RandomStream): void {
-  const [first] = chosen;
+function change(
+  what: Change,
+  [first]: readonly Machine[],
+  world: World,
+  random: RandomStream,
+): string | null {
   switch (what) {
-    case "add":
-      if (world.voters().length < world.plan.members + growthMax)
-        add(newcomer(world), random.pick(additions), world, random);
-      break;
+    case "add": {
+      if (world.voters().length >= world.plan.members + growthMax) return null;
+      const added = newcomer(world);
+      add(added, random.pick(additions), world, random);
+      return added.name;
+    }
     case "add-absent": {
       const absent = newcomer(world);
       absent.destroy();
       add(absent, "voter-later", world, random);
-      break;
+      return absent.name;
     }
     case "remove":
-      if (first !== undefined && world.voters().length > 2) remove(first, world, random);
-      break;
+      if (first === undefined || world.voters().length <= 2) return null;
+      remove(first, world, random);
+      return first.name;
     case "replace":
-      if (first !== undefined) replace(first, world, random);
-      break;
+      if (first === undefined) return null;
+      replace(first, world, random);
+      return first.name;
     case "promote": {
-      const learners = world.ghost.latestConfig?.learners ?? [];
-      const [id] = learners;
-      if (id !== undefined)
-        ask(world, random, (machine) => machine.member?.promoteMember(id, { timeoutMs: changeTimeoutMs }));
-      break;
+      const [id] = world.ghost.latestConfig?.learners ?? [];
+      if (id === undefined) return null;
+      ask(world, random, (machine) => machine.member?.promoteMember(id, { timeoutMs: changeTimeoutMs }));
+      return world.nameOf(id);
     }
-    case "update":
-      if (first !== undefined) {
-        const { id, name } = first;
-        const update = { id, addresses: [addressOf(name)] };
-        ask(world, random, (machine) => machine.member?.updateMember(update, { timeoutMs: changeTimeoutMs }));
-      }
-      break;
+    case "update": {
+      if (first === undefined) return null;
+      const update = { id: first.id, addresses: [addressOf(first.name)] };
+      ask(world, random, (machine) => machine.member?.updateMember(update, { timeoutMs: changeTimeoutMs }));
+      return first.name;
+    }
   }
 }
 
@@ -120,9 +130,10 @@ function replace({ id }: Machine, world: World, random: RandomStream): void {
   ask(world, random, (machine) => machine.member?.replaceMember(id, member, { timeoutMs: changeTimeoutMs }));
 }
 
-/** A machine burns down, if the cluster can bear it; a new one takes its place. */
-function wipe(machine: Machine, world: World, random: RandomStream): void {
-  if (!world.atlas.charge(machine.id)) return;
+/** A machine burns down, and a new one takes its place; false if the cluster cannot bear it. */
+function wipe(machine: Machine, world: World, random: RandomStream): boolean {
+  if (!world.atlas.charge(machine.id)) return false;
   machine.destroy();
   replace(machine, world, random);
+  return true;
 }

@@ -11,29 +11,40 @@ import { candidates, type Fleet, partitionPairs, type Selectable, select } from 
 /** Takes a fault back. */
 export type Undo = () => void;
 
+/** A fault that has begun. `whom` names the members or links that it hit; null: it found no target. */
+export type Injection = { readonly undo: Undo; readonly whom: string | null };
+
 type Pair<Machine> = readonly [from: Machine, to: Machine];
 
 /** Which ways a fault is on, and what it does to them. */
 export type FaultyLinks<Machine> = { readonly pairs: readonly Pair<Machine>[]; readonly wayFault: LinkFault };
 
 /** Begins a fault; null if it is none of the network. */
-export function beginNetworkFault(fault: Fault, world: World, random: RandomStream): Undo | null {
+export function beginNetworkFault(fault: Fault, world: World, random: RandomStream): Injection | null {
   switch (fault.kind) {
     case "x-snapshot-cut":
       world.network.snapshotCutAtBytes = fault.atBytes;
-      return () => {
-        world.network.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
+      return {
+        whom: "all snapshots",
+        undo: () => {
+          world.network.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
+        },
       };
     case "x-slow-snapshots": {
       const byUs = fault.byMs * 1000;
       world.network.snapshotDelayUs += byUs;
-      return () => {
-        world.network.snapshotDelayUs -= byUs;
+      return {
+        whom: "all snapshots",
+        undo: () => {
+          world.network.snapshotDelayUs -= byUs;
+        },
       };
     }
     default: {
       const ways = faultyLinks(fault, world, random);
-      return ways === null ? null : cut(ways.pairs, world, ways.wayFault);
+      return ways === null
+        ? null
+        : { undo: cut(ways.pairs, world, ways.wayFault), whom: describeLinks(ways.pairs, world) };
     }
   }
 }
@@ -74,6 +85,20 @@ export function faultyLinks<Machine extends Selectable>(
     default:
       return null;
   }
+}
+
+/** Names links for people, as in `a↔b, a→c`; null if there are none. */
+export function describeLinks<Machine extends Selectable>(
+  pairs: readonly Pair<Machine>[],
+  { machines }: Fleet<Machine>,
+): string | null {
+  const links = new Set(pairs.map(([from, to]) => `${from.name}→${to.name}`));
+  if (links.size === 0) return null;
+  if (links.size === machines.size * (machines.size - 1)) return "all links";
+  const texts = pairs.map(([{ name: from }, { name: to }]) =>
+    links.has(`${to}→${from}`) ? [from, to].sort().join("↔") : `${from}→${to}`,
+  );
+  return [...new Set(texts)].sort().join(", ");
 }
 
 function perMillion(percent: number): number {

@@ -55,6 +55,16 @@ export function select<Machine extends Selectable>(
   }
 }
 
+/** Names members for people; null if there are none. */
+export function describeMembers(members: readonly Pick<Selectable, "name">[]): string | null {
+  return members.length === 0
+    ? null
+    : members
+        .map(({ name }) => name)
+        .sort()
+        .join(", ");
+}
+
 function ofRole<Machine extends Selectable>(
   role: "leader" | "follower" | "learner",
   all: readonly Machine[],

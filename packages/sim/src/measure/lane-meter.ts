@@ -1,10 +1,9 @@
 /**
- * The timeline of a run: each member's state over time, and the active faults.
+ * The timeline of a run: each member's state over time, and the faults that hit a target.
  */
 
 import { type NodeId, Role } from "@quorate/raft";
 import type { LifecycleEvent, Observation } from "../observe/observation.ts";
-import type { Fault, Selector } from "../plan/plan.ts";
 import type { FaultBar, Lane, LaneState, Span } from "./measurement.ts";
 
 type Track = {
@@ -27,11 +26,6 @@ export class LaneMeter {
   private readonly tracks = new Map<NodeId, Track>();
   private readonly bars: { id: string; kind: string; whom: string; fromMs: number; toMs: number | null }[] =
     [];
-  private readonly planned: ReadonlyMap<string, Fault>;
-
-  constructor(faults: readonly Fault[]) {
-    this.planned = new Map(faults.map((fault) => [fault.id, fault]));
-  }
 
   take(observation: Observation): void {
     const atMs = observation.atUs / 1000;
@@ -41,8 +35,13 @@ export class LaneMeter {
       const { role, term } = observation.event;
       this.enter(observation.node, roleStates[role], term, atMs);
       if (role === Role.candidate) this.track(observation.node).candidaciesMs.push(atMs);
-    } else if (observation.kind === "fault")
-      this.takeFault(observation.id, observation.what, observation.on, atMs);
+    } else if (observation.kind === "fault-hit") {
+      const { id, what: kind, whom } = observation;
+      this.bars.push({ id, kind, whom, fromMs: atMs, toMs: null });
+    } else if (observation.kind === "fault" && !observation.on) {
+      const open = this.bars.findLast(({ id, toMs }) => id === observation.id && toMs === null);
+      if (open !== undefined) open.toMs = atMs;
+    }
   }
 
   /** Lanes in the order of the names that members have. */
@@ -112,45 +111,5 @@ export class LaneMeter {
   private endPause(track: Track, atMs: number): void {
     if (track.pausedAtMs !== null) track.pauses.push({ fromMs: track.pausedAtMs, toMs: atMs });
     track.pausedAtMs = null;
-  }
-
-  private takeFault(id: string, kind: string, isOn: boolean, atMs: number): void {
-    if (isOn) {
-      const planned = this.planned.get(id);
-      const whom = planned === undefined ? "" : whomOf(planned);
-      this.bars.push({ id, kind, whom, fromMs: atMs, toMs: null });
-      return;
-    }
-    const open = this.bars.findLast((bar) => bar.id === id && bar.toMs === null);
-    if (open !== undefined) open.toMs = atMs;
-  }
-}
-
-function whomOf(fault: Fault): string {
-  const whom = fault.kind === "x-link-cut" ? fault.links.join(", ") : describeSelector(fault.selector);
-  return fault.when === undefined ? whom : `${whom}, when one was ${fault.when}`;
-}
-
-/** A short description of the members that a selector picks. */
-function describeSelector(selector: Selector): string {
-  switch (selector.mode) {
-    case "one":
-      return "one member";
-    case "all":
-      return "all members";
-    case "fixed":
-      return `${selector.value} members`;
-    case "fixed-percent":
-      return `${selector.value} % of the members`;
-    case "random-max-percent":
-      return `up to ${selector.value} % of the members`;
-    case "x-role":
-      return selector.value === "leader" ? "the leader" : `a ${selector.value}`;
-    case "x-target":
-      return selector.value;
-    case "x-names":
-      return selector.value.join(", ");
-    case "x-met":
-      return "that member";
   }
 }

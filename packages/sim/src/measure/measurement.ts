@@ -110,7 +110,7 @@ export type Lane = {
   readonly lag: readonly (number | null)[];
 };
 
-/** A fault over time. */
+/** A fault over time; `whom` names the members or links that it hit. */
 export type FaultBar = Span & { readonly id: string; readonly kind: string; readonly whom: string };
 
 /** Everything that the picture of a run needs. */

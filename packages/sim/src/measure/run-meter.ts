@@ -31,7 +31,7 @@ export class RunMeter {
   private readonly elections = new ElectionMeter();
   private readonly traffic = new TrafficMeter();
   private readonly lag: LagMeter;
-  private readonly lanes: LaneMeter;
+  private readonly lanes = new LaneMeter();
   private livenessMs: number | null = null;
 
   /** `nameOf`: returns a member's name; also called at the end of the run. */
@@ -41,7 +41,6 @@ export class RunMeter {
     this.untilUs = plan.safetyMs * 1000;
     this.outages = new OutageMeter(nameOf);
     this.lag = new LagMeter(nameOf, Math.max(lagStepMinMs, Math.ceil(plan.safetyMs / lagStepsMax)));
-    this.lanes = new LaneMeter(plan.faults);
   }
 
   /** Takes an observation; changes nothing but itself. */

@@ -22,7 +22,9 @@ function recovery({ outages }: RunMeasurement, percent: number): Reading {
   const timeMs = percentile(times, percent);
   if (Number.isFinite(timeMs)) return timeMs;
   const lostAt = `${rounded(outages[times.indexOf(timeMs)]?.lostAtMs ?? 0)} ms`;
-  return { missing: `the cluster did not recover from the loss of its leader at ${lostAt} before safetyMs ended` };
+  return {
+    missing: `the cluster did not recover from the loss of its leader at ${lostAt} before safetyMs ended`,
+  };
 }
 
 const percentOf = (part: number, whole: number, what: string): Reading =>
@@ -57,12 +59,14 @@ const thresholdTable = {
   unrecovered: {
     title: "lost leaders after which no write was acknowledged",
     unit: "",
-    measure: (measured) => ifLed(measured, measured.outages.filter(({ recoveredAtMs }) => recoveredAtMs === null).length),
+    measure: (measured) =>
+      ifLed(measured, measured.outages.filter(({ recoveredAtMs }) => recoveredAtMs === null).length),
   },
   failedPercent: {
     title: "requests without a response",
     unit: "%",
-    measure: ({ requests: { writes, reads, answered } }) => percentOf(writes + reads - answered, writes + reads, "request"),
+    measure: ({ requests: { writes, reads, answered } }) =>
+      percentOf(writes + reads - answered, writes + reads, "request"),
   },
   unknownPercent: {
     title: "writes that may or may not have had an effect",
@@ -74,8 +78,16 @@ const thresholdTable = {
     unit: "ms",
     measure: ({ requests }) => requests.writeMs.p99 ?? { missing: "no write was acknowledged" },
   },
-  lagMaxEntries: { title: "replica lag, largest", unit: "entries", measure: (measured) => ifLed(measured, measured.lag.maxEntries) },
-  lagMaxMs: { title: "replica lag, longest", unit: "ms", measure: (measured) => ifLed(measured, measured.lag.maxMs) },
+  lagMaxEntries: {
+    title: "replica lag, largest",
+    unit: "entries",
+    measure: (measured) => ifLed(measured, measured.lag.maxEntries),
+  },
+  lagMaxMs: {
+    title: "replica lag, longest",
+    unit: "ms",
+    measure: (measured) => ifLed(measured, measured.lag.maxMs),
+  },
   leaderChanges: {
     title: "leader changes",
     unit: "",
@@ -129,11 +141,15 @@ export function compareWithThresholds(
 /** The thresholds that are broken, in one line; null: none is. */
 export function describeBroken(results: readonly ThresholdResult[]): string | null {
   const above = results.flatMap(({ name, title, unit, limit, measured, isBroken }) =>
-    isBroken && measured !== null ? [`${title}: ${`${rounded(measured)} ${unit}`.trim()}, limit ${limit} (${name})`] : [],
+    isBroken && measured !== null
+      ? [`${title}: ${`${rounded(measured)} ${unit}`.trim()}, limit ${limit} (${name})`]
+      : [],
   );
   const texts = [
     ...(above.length === 0 ? [] : [`above its threshold: ${above.join("; ")}`]),
-    ...results.flatMap(({ name, missing }) => (missing === null ? [] : [`no measurement for the threshold ${name}: ${missing}`])),
+    ...results.flatMap(({ name, missing }) =>
+      missing === null ? [] : [`no measurement for the threshold ${name}: ${missing}`],
+    ),
   ];
   return texts.length === 0 ? null : texts.join("; ");
 }

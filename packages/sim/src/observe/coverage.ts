@@ -29,10 +29,11 @@ export class Coverage {
   /** The members that rest now, and the faults that have begun while any did. */
   private readonly resting = new Set<number>();
   private readonly faultsAtRest: Counts = new Map();
+  private beganAtRest = false;
 
   constructor(witness: Witness) {
     this.witness = witness;
-    witness.subscribe((observation) => this.take(observation), namedKinds);
+    witness.subscribe((observation) => this.take(observation), [...namedKinds, "fault-hit"]);
   }
 
   /** All of it, by names such as `raft campaign-started`. */
@@ -71,8 +72,11 @@ export class Coverage {
         if (observation.what !== "resumed") this.resting.delete(observation.node);
         break;
       case "fault":
-        if (observation.on) count(fault, observation.what);
-        if (observation.on && this.resting.size > 0) count(this.faultsAtRest, observation.what);
+        this.beganAtRest = this.resting.size > 0;
+        break;
+      case "fault-hit":
+        count(fault, observation.what);
+        if (this.beganAtRest) count(this.faultsAtRest, observation.what);
         break;
       default:
         break;

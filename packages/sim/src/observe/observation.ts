@@ -124,6 +124,8 @@ export type Seen =
   /** After some dozens of writes to the log: the longest round trip to a peer, with four deviations, as the transport has it. */
   | { readonly kind: "links-measured"; readonly slowestMs: number }
   | { readonly kind: "fault"; readonly id: string; readonly what: string; readonly on: boolean }
+  /** The fault that just began found a target; `whom` names the members or links, for people. It is not hashed. */
+  | { readonly kind: "fault-hit"; readonly id: string; readonly what: string; readonly whom: string }
   /** A fault of any kind begins or ends on links between members. */
   | {
       readonly kind: "ways";

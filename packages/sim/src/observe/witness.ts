@@ -63,6 +63,13 @@ export class Witness {
     for (const observer of observers) observer(observation);
   }
 
+  /** Passes on a fact that only reports need. It is neither hashed nor counted, so recorded runs keep their hashes. */
+  annotate(seen: Seen & { readonly kind: "fault-hit" }): void {
+    const observation = { ...seen, node: 0, atUs: this.nowUs() };
+    for (const { observer, kinds } of this.subscriptions)
+      if (kinds === null || kinds.includes(seen.kind)) observer(observation);
+  }
+
   /** Observations so far. */
   get count(): number {
     let sum = 0;

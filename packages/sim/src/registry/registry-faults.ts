@@ -39,6 +39,7 @@ export function registryFaults(stage: () => RegistryStage): CustomFaults {
     ({ machines, parameters, random }) => {
       const { service, count = 1 } = (parameters ?? {}) as Victims;
       const victims = stage().population.choose(service ?? null, count, random);
+      if (victims.length === 0) return null;
       const undos = victims.map((process) => begin(process, machines, random));
       return () => {
         for (const undo of undos) undo();

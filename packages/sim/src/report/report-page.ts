@@ -3,7 +3,13 @@
  */
 
 import { bytesText } from "@quorate/foundation";
-import { type Outage, type RunMeasurement, recoveriesMs, type Spread, spreadOf } from "../measure/measurement.ts";
+import {
+  type Outage,
+  type RunMeasurement,
+  recoveriesMs,
+  type Spread,
+  spreadOf,
+} from "../measure/measurement.ts";
 import { type CoverageCounts, expectedMarks } from "../observe/coverage.ts";
 import { isPairMark, memberEvents, memberStates, pairMark, pairName } from "../plan/pairs.ts";
 import { countText, percentText, timeText } from "./number-format.ts";
@@ -136,8 +142,12 @@ function thresholdsSection(records: readonly RunRecord[]): Markup | null {
   const rows = records.flatMap(({ name, thresholds }) =>
     thresholds.map(({ title, unit, limit, measured, isBroken }) => {
       const value =
-        measured === null ? "–" : `${Number.isInteger(measured) ? measured : measured.toFixed(measured < 10 ? 2 : 1)} ${unit}`;
-      const verdict = isBroken ? markup`<td class="bad">${measured === null ? "missing" : "above"}</td>` : markup`<td class="good">within</td>`;
+        measured === null
+          ? "–"
+          : `${Number.isInteger(measured) ? measured : measured.toFixed(measured < 10 ? 2 : 1)} ${unit}`;
+      const verdict = isBroken
+        ? markup`<td class="bad">${measured === null ? "missing" : "above"}</td>`
+        : markup`<td class="good">within</td>`;
       return markup`<tr><td>${name}</td><td>${title}</td><td class="number">${value}</td><td class="number">${limit} ${unit}</td>${verdict}</tr>`;
     }),
   );

@@ -85,6 +85,7 @@ export class StackSimulation {
       verdict,
       hash: world.witness.hash.value,
       virtualUs: world.time.nowUs,
+      injected: this.faults.injected,
       coverage: withOverlaps(this.marks),
       figures: {
         entries: world.time.steps,
@@ -94,7 +95,7 @@ export class StackSimulation {
         unknown: calls.unknown,
         search: this.marks.has(undecidedMark) ? "not finished" : "not searched",
         unansweredMs: null,
-        faults: this.faults.begun,
+        faults: this.faults.injected.length,
         committed: Math.max(0, ...[...world.machines.values()].map(({ member }) => member?.commitIndex ?? 0)),
         envelopes: this.testbed.tcp.writes,
         liveness: verdict.kind === "pass" ? "asked" : "not reached",

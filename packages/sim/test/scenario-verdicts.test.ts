@@ -1,0 +1,102 @@
+/** A scenario does not pass on a measurement that is missing, or on a fault that hit nothing. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { runSeed } from "../src/campaign/campaign.ts";
+import { compareWithExpected } from "../src/campaign/expectation.ts";
+import { allCheckers } from "../src/invariants/all-checkers.ts";
+import { compareWithThresholds, describeBroken, thresholdNames } from "../src/measure/thresholds.ts";
+import { readScenarios } from "../src/scenario/scenario.ts";
+
+async function run(document: object) {
+  const [scenario] = readScenarios({ name: "mine", safetyMs: 2000, ...document });
+  assert.ok(scenario !== undefined);
+  const options = { checkers: allCheckers, makePlan: () => scenario.plan, repeatsEvery: 0, measures: true };
+  const { report, measurement } = await runSeed(1, options);
+  assert.ok(measurement !== null);
+  const problem =
+    compareWithExpected(scenario, report) ??
+    describeBroken(compareWithThresholds(scenario.thresholds, measurement));
+  return { report, measurement, problem, bars: measurement.timeline?.faults };
+}
+
+const all = { mode: "all" };
+const leader = { mode: "x-role", value: "leader" };
+const generous = Object.fromEntries(thresholdNames.map((name) => [name, 1e9]));
+
+test("recovery threshold: fails if the cluster never recovers, even after an earlier recovery", async () => {
+  const { problem, measurement } = await run({
+    safetyMs: 3000,
+    faults: [
+      { kind: "pod-failure", atMs: 1000, durationMs: 500, selector: leader },
+      { kind: "pod-failure", atMs: 2500, selector: all },
+    ],
+    thresholds: { recoveryMaxMs: 5000, recoveryP50Ms: 5000 },
+  });
+  assert.equal(measurement.outages.length, 2);
+  assert.match(
+    problem ?? "",
+    /^no measurement for the threshold recoveryMaxMs: .* did not recover .* at 2500 ms/,
+  );
+});
+
+test("recovery threshold: fails if no leader was lost", async () => {
+  assert.match((await run({ thresholds: { recoveryMaxMs: 5000 } })).problem ?? "", /no leader was lost/);
+});
+
+test("every threshold fails without clients and a leader, and in a run that is not measured", async () => {
+  const { measurement } = await run({
+    workload: { clients: 0 },
+    faults: [{ kind: "pod-failure", atMs: 0, selector: all }],
+  });
+  for (const measured of [measurement, null])
+    assert.deepEqual(
+      compareWithThresholds(generous, measured).map((result) => [
+        result.name,
+        result.measured,
+        result.isBroken,
+      ]),
+      thresholdNames.map((name) => [name, null, true]),
+    );
+});
+
+const early = { kind: "network-partition", direction: "both", atMs: 50, selector: leader };
+const nobody = { mode: "x-names", value: ["z"] };
+
+for (const [title, fault, reason] of [
+  ["the leader before the first election", early, /found no leader at 50 ms/],
+  ["an unknown member", { kind: "pod-kill", selector: nobody }, /found no target/],
+  ["an unknown other side", { ...early, selector: all, target: nobody }, /found no target/],
+  ["an unknown link", { kind: "x-link-cut", links: ["a>z"] }, /found no target/],
+  ["a learner to promote", { kind: "x-membership", change: "promote" }, /found no target/],
+  ["a leader to replace", { kind: "x-transfer-leadership" }, /found no target/],
+  [
+    "a state that never occurs",
+    { kind: "pod-kill", when: "transferring" },
+    /no target that was transferring/,
+  ],
+  ["a time after the end", { kind: "pod-kill", atMs: 900 }, /raise safetyMs above 900/],
+] as const)
+  test(`a fault aimed at ${title} fails the scenario, and is neither drawn nor counted`, async () => {
+    const { problem, bars, report } = await run({ safetyMs: 200, faults: [{ atMs: 50, ...fault }] });
+    assert.match(problem ?? "", reason);
+    assert.deepEqual(
+      [bars, report.figures.faults, report.coverage.get(`fault ${fault.kind}`)],
+      [[], 0, undefined],
+    );
+  });
+
+test("a plan that a seed drew passes with a fault that hits nothing, which is not drawn", async () => {
+  const { problem, bars } = await run({ name: "seed 7, late-answers", safetyMs: 200, faults: [early] });
+  assert.deepEqual([problem, bars], [null, []]);
+});
+
+test("a fault is drawn with the members or links that it hit", async () => {
+  const { problem, bars } = await run({
+    faults: [
+      { kind: "pod-kill", atMs: 100, selector: { mode: "x-names", value: ["b", "z"] } },
+      { kind: "x-link-cut", atMs: 200, links: ["a>b", "b>a", "c>b"] },
+    ],
+  });
+  assert.deepEqual([problem, bars?.map(({ whom }) => whom)], [null, ["b", "a↔b, c→b"]]);
+});
