@@ -64,13 +64,13 @@ header{display:flex;flex-wrap:wrap;gap:10px 16px;align-items:center;margin-botto
 .badge{font-weight:600;padding:3px 12px;border-radius:99px;white-space:nowrap}
 .badge.good{color:var(--good);background:var(--good-tint)} .badge.bad{color:var(--bad);background:var(--bad-tint)}
 .about{color:var(--muted);margin:0 0 22px;overflow-wrap:anywhere} .about code{color:var(--ink)}
-section{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:18px 20px;margin:16px 0}
+section{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:18px 20px;margin:16px 0;overflow-wrap:break-word}
 .tiles{display:grid;grid-template-columns:repeat(auto-fit,minmax(128px,1fr));gap:12px;margin:16px 0}
 .columns{margin-top:10px}
 .tile{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:12px 16px}
 .tile b{display:block;font-size:22px;line-height:1.3;font-variant-numeric:tabular-nums;white-space:nowrap} .tile b.bad{color:var(--bad)}
 .tile span{color:var(--muted);font-size:13px}
-.columns{display:grid;grid-template-columns:repeat(auto-fit,minmax(340px,1fr));gap:4px 36px;align-items:start}
+.columns{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(340px,100%),1fr));gap:4px 36px;align-items:start}
 .scroll{overflow-x:auto}
 table{border-collapse:collapse;width:100%;font-variant-numeric:tabular-nums;font-size:14px}
 th{font-weight:600;color:var(--muted);text-align:left;font-size:13px} th,td{padding:5px 12px 5px 0;border-bottom:1px solid var(--line);vertical-align:top}
@@ -98,6 +98,8 @@ line.failure{stroke:var(--bad);stroke-width:2;stroke-dasharray:5 3} svg text.fai
 .striped{background:repeating-linear-gradient(45deg,var(--stripe) 0 3px,transparent 3px 6px)}
 table.pairs{width:auto} .pairs th,.pairs td{padding:1px 2px;border:0} .pairs tr:first-child th{writing-mode:vertical-rl;transform:rotate(180deg)}
 .pairs td{min-width:18px;height:18px} .pairs td.unmet{outline:1px solid var(--bad);outline-offset:-3px} .met{height:14px;border-radius:3px;background:var(--accent)}
+@media (max-width:520px){main{padding:20px 10px 40px} section{padding:14px 12px} th,td{padding-right:8px}
+td.number,th.number{white-space:normal} .scroll td.number{white-space:nowrap} td.meter{width:20%;min-width:40px}}
 @media print{section{break-inside:avoid}}`;
 
 /** The style sheet of a page that follows the reader's choice of light and dark. */

@@ -1,0 +1,71 @@
+/** The reports of the simulator and the lab in Chromium. */
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { findScenarios, makeExperiment, type RunRecord, recordOf, reportPage, runSeed } from "@quorate/sim";
+import { scratch } from "@quorate/testkit";
+import { Browser, noChromium } from "../support/browser.ts";
+
+/** The elements that cross the edge of their card or of the screen, unless they scroll inside a box that does not. */
+const overflowing = `(() => {
+  for (const details of document.querySelectorAll("details")) details.open = true;
+  return [...document.querySelectorAll("main *:not(.scroll *)")].filter((element) => {
+    const card = element.parentElement.closest("section, .tile");
+    const edge = card === null ? screen.width : card.getBoundingClientRect().right;
+    return element.getBoundingClientRect().right > edge;
+  }).map((element) => element.outerHTML.slice(0, 80));
+})()`;
+
+test("reports of one run, of a failed campaign and of the lab fit a phone", {
+  skip: noChromium,
+}, async (t) => {
+  const { plan } = findScenarios("leader-lost")?.[0] ?? assert.fail();
+  const { run: options, titles } = makeExperiment();
+  const run = await runSeed(plan.seed, { ...options, makePlan: () => plan, repeatsEvery: 0, measures: true });
+  const word = "a_long_name_without_a_space".repeat(4);
+  const passed = recordOf(run, { problem: null, replay: `quorate sim --scenario ${word}.yaml` });
+  const failed: RunRecord = { ...passed, name: word, problem: word };
+  const checks = [
+    { id: "linearizability", title: "one order explains all responses", result: "inconclusive" },
+  ] as const;
+  const about = {
+    title: word,
+    command: word,
+    commit: "",
+    startedAt: "",
+    wallMs: 1,
+    jobs: 1,
+    isInterrupted: false,
+  };
+  const browser = await Browser.start();
+  t.after(() => browser.stop());
+  for (const [name, records] of Object.entries({
+    single: [passed],
+    campaign: [passed, failed],
+    lab: [
+      { ...passed, checks },
+      { ...failed, checks },
+    ],
+  })) {
+    const path = join(scratch(), "report.html");
+    const input = {
+      ...about,
+      commit: name,
+      records,
+      titles,
+      coverage: run.report.coverage,
+      isLive: name === "lab",
+    };
+    writeFileSync(path, reportPage(input));
+    await browser.open(pathToFileURL(path).href);
+    await browser.sees(new RegExp(`commit ${name}[^]*Messages between members`));
+    for (const width of [320, 375]) {
+      await browser.resize({ width, height: 740 });
+      assert.deepEqual(await browser.evaluate(overflowing), [], `${name} at ${width} px`);
+      assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), width, name);
+    }
+  }
+});
