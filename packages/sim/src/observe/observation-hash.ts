@@ -95,6 +95,9 @@ function hashOther(hash: RunningHash, observation: OtherThan<"sent" | "received"
     case "fault":
       hash.text(observation.what);
       break;
+    case "fault-hit":
+      // Only annotated, never hashed.
+      break;
     case "ways":
       hash.number(observation.ways.length);
       break;
