@@ -18,12 +18,14 @@ export function applicationFaults(testbed: SimulatedTestbed): CustomFaults {
     const resumes = some(random)
       .filter(({ gate }) => gate.isOpen)
       .map((application) => application.pause());
+    if (resumes.length === 0) return null;
     return () => {
       for (const resume of resumes) resume();
     };
   };
   const drift: CustomFault = ({ random }) => {
     const clocks = some(random).map(({ machineClock }) => machineClock);
+    if (clocks.length === 0) return null;
     for (const clock of clocks) clock.setDrift(random.between(-driftPpmMax, driftPpmMax));
     return () => {
       for (const clock of clocks) clock.setDrift(0);
@@ -33,8 +35,8 @@ export function applicationFaults(testbed: SimulatedTestbed): CustomFaults {
     testbed.machines.filter(({ machine }) => machines.includes(machine)).map(({ ip }) => ip);
   const reset: CustomFault = ({ machines, random }) => {
     const ips = new Set(ipsOf(machines));
-    testbed.tcp.reset((localIp) => ips.has(localIp) && random.chance(500_000));
-    return () => undefined;
+    const count = testbed.tcp.reset((localIp) => ips.has(localIp) && random.chance(500_000));
+    return count === 0 ? null : () => undefined;
   };
   const ofBuckets =
     (fault: BucketFault): CustomFault =>

@@ -66,13 +66,16 @@ export class TcpNetwork {
     };
   }
 
-  /** Resets the connections that `isChosen` selects by their two addresses, as a proxy or firewall does. */
-  reset(isChosen: (localIp: string, remoteIp: string) => boolean): void {
+  /** Resets the connections that `isChosen` selects by their two addresses, as a proxy or firewall does. Returns their number. */
+  reset(isChosen: (localIp: string, remoteIp: string) => boolean): number {
+    let count = 0;
     for (const end of [...this.ends]) {
       if (end.peer === null || !isChosen(end.process.ip, end.remoteIp)) continue;
       end.peer.onReset();
       end.onReset();
+      count++;
     }
+    return count;
   }
 
   /** Call after the run. The native parser that `node:http` attaches to an open socket would keep the whole run in memory. */
