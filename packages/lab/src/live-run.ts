@@ -12,6 +12,7 @@ import {
   describeMissedFaults,
   describeVerdict,
   type Fault,
+  knowsNames,
   memberName,
   RandomStreams,
   type RunMeasurement,
@@ -191,7 +192,7 @@ class Trial {
       const injection = await beginFault(fault, stage);
       if (injection === null) continue;
       const { whom, ends } = injection;
-      this.injected.push(id);
+      if (knowsNames(fault, this.cluster)) this.injected.push(id);
       this.see(0, { kind: "fault-hit", id, what: kind, whom });
       await pause(durationMs ?? this.scenario.plan.safetyMs, over);
       await Promise.all(ends.map(async (end) => end()));

@@ -28,7 +28,7 @@ export { isSingleCall } from "./clients/single-calls.ts";
 export type { CustomFault, CustomFaults } from "./faults/fault-driver.ts";
 export { FaultDriver } from "./faults/fault-driver.ts";
 export { describeLinks, faultyLinks } from "./faults/network-faults.ts";
-export { describeMembers, type Selectable, select } from "./faults/selection.ts";
+export { describeMembers, knowsNames, type Selectable, select } from "./faults/selection.ts";
 export { allCheckers, checkerTitles } from "./invariants/all-checkers.ts";
 export type { Checker, MakeChecker } from "./invariants/checker.ts";
 export { describeVerdict, exitCodes, type Verdict as RunVerdict } from "./invariants/verdict.ts";

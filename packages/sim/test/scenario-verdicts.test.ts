@@ -91,12 +91,16 @@ test("a plan that a seed drew passes with a fault that hits nothing, which is no
   assert.deepEqual([problem, bars], [null, []]);
 });
 
-test("a fault is drawn with the members or links that it hit", async () => {
+test("a fault is drawn with the members or links that it hit, and one unknown name fails it", async () => {
   const { problem, bars } = await run({
     faults: [
       { kind: "pod-kill", atMs: 100, selector: { mode: "x-names", value: ["b", "z"] } },
       { kind: "x-link-cut", atMs: 200, links: ["a>b", "b>a", "c>b"] },
     ],
   });
-  assert.deepEqual([problem, bars?.map(({ whom }) => whom)], [null, ["b", "a↔b, c→b"]]);
+  assert.deepEqual(
+    bars?.map(({ whom }) => whom),
+    ["b", "a↔b, c→b"],
+  );
+  assert.match(problem ?? "", /^fault \S+ \(pod-kill\) .* some of the names b, z at 100 ms[^;]*; [^;]*$/);
 });

@@ -26,7 +26,10 @@ export function describeMissedFaults(
       if (atMs >= safetyMs) return `${fault}: it starts after the faults end; raise safetyMs above ${atMs}`;
       if (when !== undefined)
         return `${fault}: it found no target that was ${when}; change "when", or raise safetyMs`;
-      const target = selector.mode === "x-role" ? selector.value : "target";
+      const target =
+        selector.mode === "x-role"
+          ? selector.value
+          : `target${selector.mode === "x-names" ? ` for some of the names ${selector.value.join(", ")}` : ""}`;
       return `${fault}: it found no ${target} at ${atMs} ms; change its atMs or its selector`;
     });
   return texts.length === 0 ? null : texts.join("; ");

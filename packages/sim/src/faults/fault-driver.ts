@@ -12,7 +12,7 @@ import type { World } from "../world/world.ts";
 import { beginMachineFault } from "./machine-faults.ts";
 import { beginMembershipFault } from "./membership-faults.ts";
 import { beginNetworkFault, type Injection, type Undo } from "./network-faults.ts";
-import { describeMembers, select } from "./selection.ts";
+import { describeMembers, knowsNames, select } from "./selection.ts";
 
 /** A user-defined fault: starts on the selected machines, and returns how to stop it, or null if it found no target. */
 export type CustomFault = (context: {
@@ -114,7 +114,7 @@ export class FaultDriver {
     const { undo, whom } = this.beginFault(fault, random);
     this.active.set(id, undo);
     if (whom !== null) {
-      this.injected.push(id);
+      if (knowsNames(fault, this.world)) this.injected.push(id);
       witness.annotate({ kind: "fault-hit", id, what: kind, whom });
     }
     if (durationMs !== null) time.after(durationMs * 1000, Priority.fault, () => this.undo(id));

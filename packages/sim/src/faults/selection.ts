@@ -4,7 +4,7 @@
 
 import { type ConfState, type CoreView, type NodeId, Role } from "@quorate/raft";
 import type { RandomStream } from "@quorate/testkit/random";
-import type { Selector } from "../plan/plan.ts";
+import type { Fault, Selector } from "../plan/plan.ts";
 
 /** What a selector goes by: of a simulated machine, or of a real member. */
 export type Selectable = {
@@ -53,6 +53,13 @@ export function select<Machine extends Selectable>(
     case "x-target":
       return target(selector.value, all, random);
   }
+}
+
+/** Whether every name in a fault's selectors is that of a machine. Otherwise the fault was not injected as it was meant. */
+export function knowsNames(fault: Fault, { machines }: Fleet<unknown>): boolean {
+  return [fault.selector, "target" in fault ? fault.target : undefined].every(
+    (selector) => selector?.mode !== "x-names" || selector.value.every((name) => machines.has(name)),
+  );
 }
 
 /** Names members for people; null if there are none. */
