@@ -317,8 +317,18 @@ test("a lease that ends just after 12,000 others of its TTL is revoked within a 
       Promise.all(Array.from({ length: 3000 }, (_, at) => leader.grantLease(BigInt(from + at), 4))),
     );
   await all.run(leader.grantLease(99_999n, 4));
-  await all.cluster.advance(5000);
+  await all.cluster.advance(3000);
+  let mostUnapplied = 0;
+  for (let left = 2000; left > 0; left--) {
+    await all.cluster.advance(1);
+    const { lastIndex, applied } = leader.member.status();
+    mostUnapplied = Math.max(mostUnapplied, lastIndex - applied);
+  }
   assert.equal(leader.store.leases.size, 0);
+  assert.ok(
+    mostUnapplied > 100 && mostUnapplied <= 2010,
+    `other writes waited behind ${mostUnapplied} entries`,
+  );
 });
 
 test("a short lease does not wait behind the expiry of many longer ones", async () => {
@@ -328,7 +338,9 @@ test("a short lease does not wait behind the expiry of many longer ones", async 
   await all.cluster.advance(6000);
   await all.run(leader.grantLease(9999n, 2));
   await all.cluster.advance(1900);
-  while (leader.store.leases.lease(9999n) !== null) await all.cluster.advance(1);
+  for (let left = 900; left > 0 && leader.store.leases.lease(9999n) !== null; left--)
+    await all.cluster.advance(1);
+  assert.equal(leader.store.leases.lease(9999n), null);
   assert.ok(leader.store.leases.size >= 1500, `${leader.store.leases.size} left`);
 });
 
