@@ -81,6 +81,18 @@ test("a cluster that never recovers fails its recovery threshold, in the simulat
   }
 });
 
+test("the lab fails a run whose writes pause for longer than the scenario expects", async () => {
+  const faults = [{ kind: "pod-failure", atMs: 200, selector: { mode: "all" } }];
+  const expect = { unansweredMs: { atMost: 500 } };
+  writeFileSync(
+    join(folder, "pause.json"),
+    JSON.stringify({ name: "pause", members: 1, safetyMs: 1200, faults, expect }),
+  );
+  const { code, said } = await quorate("lab --scenario pause.json --out pause");
+  assert.match(said, /no write was acknowledged for \d+ ms; expected: at most 500 ms/);
+  assert.notEqual(code, 0);
+});
+
 test("the scenarios in what-happens-when.md exist and pass", async () => {
   const lines = commandsOf("what-happens-when");
   assert.equal(lines.length, 7);

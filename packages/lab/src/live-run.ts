@@ -276,6 +276,11 @@ class Trial {
       (most, atMs, place) => Math.max(most, atMs - (moments[place - 1] ?? 0)),
       0,
     );
+    const allowedMs = this.scenario.expect.unansweredMs?.atMost ?? Number.POSITIVE_INFINITY;
+    const silence =
+      unansweredMs > allowedMs
+        ? `no write was acknowledged for ${Math.round(unansweredMs)} ms; expected: at most ${allowedMs} ms`
+        : null;
     const { writes, reads, answered, unknown } = measurement.requests;
     return {
       ...{ name, seed, contract, members: this.cluster.machines.size, flavour: "", hash: 0 },
@@ -285,7 +290,10 @@ class Trial {
         title,
         result: this.results.get(id) ?? "not run",
       })),
-      problem: verdict.kind === "pass" ? (untried ?? describeBroken(thresholds)) : describeVerdict(verdict),
+      problem:
+        verdict.kind === "pass"
+          ? (untried ?? describeBroken(thresholds) ?? silence)
+          : describeVerdict(verdict),
       figures: {
         ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.injected.length },
         ...{ committed: measurement.timeline?.committed ?? 0, entries: 0, observations: 0, envelopes: 0 },
