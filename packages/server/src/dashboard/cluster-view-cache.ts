@@ -5,8 +5,8 @@
 
 import type { ClusterView, KnownMember, MemberView } from "@quorate/dashboard";
 import { AlarmType } from "@quorate/store";
-import { issueDeadline } from "../operator/precondition-header.ts";
 import type { ServerCore } from "../services/core.ts";
+import { issueDeadline } from "../services/precondition-header.ts";
 import { idText } from "./member-history.ts";
 import { byName } from "./own-view.ts";
 import type { PeerQueries } from "./peer-queries.ts";

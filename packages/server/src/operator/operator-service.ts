@@ -17,8 +17,8 @@ import {
 } from "@quorate/member";
 import type { Result } from "@quorate/store";
 import { peerUrlOf } from "../services/cluster.ts";
+import { admitPreconditions, issueDeadline } from "../services/precondition-header.ts";
 import type { ConnectionDrain } from "./connection-drain.ts";
-import { admitPreconditions, issueDeadline } from "./precondition-header.ts";
 
 /**
  * A member's status as seen by the responding member: `isolated` by an operator, `unreachable`, `unstarted` (added

@@ -10,9 +10,9 @@ import { clusterService } from "@quorate/etcd-api";
 import { preconditionsHeader } from "@quorate/foundation";
 import { type ChangeOptions, type MemberInfo, newMemberId } from "@quorate/member";
 import type { CallContext, Router } from "@quorate/rpc";
-import { admitPreconditions } from "../operator/precondition-header.ts";
 import { etcdError } from "../protocol/error-table.ts";
 import type { ServerCore } from "./core.ts";
+import { admitPreconditions } from "./precondition-header.ts";
 
 const peerUrl = /^https?:\/\/((?:\[[0-9a-fA-F:.]+\]|[^\s:/?#@[\]]+):(\d{1,5}))$/;
 const portMax = 65_535;
