@@ -15,8 +15,8 @@ const rejections = new Set([1, 18, 19, 20, 23, 25]);
 const forbidden =
   /\b(?:rollback|deferred|position|random(?:blob)?|current_\w+|last_insert_rowid|(?:total_)?changes|dbstat|sqlite_(?:version|source_id|compileoption_\w+))\b/i;
 const actions = ["TRANSACTION", "SAVEPOINT", "PRAGMA", "ATTACH", "CREATE_VTABLE"] as const;
-const denied = actions.map((name) => constants[`SQLITE_${name}`]);
-const isDenied = (action: number, base: string | null) => base === "temp" || denied.includes(action);
+const denied = new Set(actions.map((name) => constants[`SQLITE_${name}`]));
+const isDenied = (action: number, base: string | null) => base === "temp" || denied.has(action);
 const scratch = new DatabaseSync(":memory:", { readBigInts: true });
 
 /** Calls the function `this` in a generated column, where SQLite rejects any use of the clock or the time zone. */
