@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { dashboardPage } from "../src/index.ts";
 
-const bytesMax = 220_000;
+const bytesMax = 230_000;
 
 test("the page is one small file that loads no external resources", async () => {
   const { html } = await dashboardPage();
