@@ -43,6 +43,7 @@ test("every command and flag that a message mentions exists", () => {
   const isFlag = (name: string): boolean =>
     flags.has(`--${name}`) ||
     findFlag(name) !== undefined ||
+    (name === "max-old-space-size" && process.allowedNodeEnvironmentFlags.has(name)) ||
     ["help", "version", "flag", "some-flag"].includes(name);
   const wrong: string[] = [];
   let commands = 0;
