@@ -408,8 +408,10 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await submitAndClose("Change");
       assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
       await sees("Schedules", /Asia\/Tokyo/);
-      await typeTimes("report", `@at ${new Date().toISOString()}`);
-      // The page goes by its estimate of the member's clock.
+      const date = new Date();
+      // A date in the present second counts as now, and the page goes by its estimate of the member's clock.
+      await until(() => Date.now() > date.getTime() + 3000);
+      await typeTimes("report", `@at ${date.toISOString()}`);
       await browser.sees(/no slot in the future/, "dialog");
       await submit("Change");
       await browser.sees(/Nothing was changed: .*cannot get that date.*Run now/, "dialog");
