@@ -267,13 +267,12 @@ describe("every command", () => {
     const shell = new Shell(a.shell.endpoints, { QUORATE_DIAL_TIMEOUT: "30s" });
     const reason =
       /no leader|no response|not respond|no time was left|could not be reached|cannot reach|ECONNREFUSED/;
-    await assertAllFail(
-      context,
-      shell,
-      validLines(({ needsNoQuorum, isSlow }) => needsNoQuorum !== true && (isDrill || isSlow !== true)),
-      reason,
-      words,
+    const lines = validLines(
+      ({ needsNoQuorum, isSlow }) => needsNoQuorum !== true && (isDrill || isSlow !== true),
     );
+    // In groups, because the member must report the missing leader before a command's own timeout, and shares this process with them.
+    for (let at = 0; at < lines.length; at += 16)
+      await assertAllFail(context, shell, lines.slice(at, at + 16), reason, words);
     const revisionOf = (text: string): string | undefined => /"Revision" : \d+/.exec(text)?.[0];
     assert.equal(revisionOf(await a.shell.ok("get k -w fields --consistency s")), revisionOf(before));
   });
