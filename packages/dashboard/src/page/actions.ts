@@ -405,7 +405,8 @@ export class Actions {
         leader === ""
           ? null
           : transferLeadership(nameOf(cluster, leader), to === "" ? "" : nameOf(cluster, to)),
-      command: `quorate step-down${to === "" ? "" : ` --to ${argumentOf(nameOf(cluster, to), to)}`}`,
+      command:
+        to === "" ? "quorate step-down" : `quorate step-down --to ${argumentOf(nameOf(cluster, to), to)}`,
       verb: "Transfer",
       run: async ({ force }) => {
         const request = { to, force: force === "yes" };
