@@ -113,7 +113,9 @@ test("stalled jobs and a full budget stop neither another handler nor a declared
     client.schedules.handle("other", () => started.push("other"));
     await client.schedules.set("other", at(1.5 * minute), { handler: "other" });
     client.schedule("declared", at(1.6 * minute), () => started.push("declared"));
-    Client.coordinatorOf(client).budget.add(2 ** 40);
+    // As much as a shared machine may take, which is beyond the limit.
+    const { budget } = Client.coordinatorOf(client);
+    while (budget.hasOverdraft(2 ** 20, 1 / 2)) budget.add(2 ** 20);
     try {
       assert.throws(() => client.schedule("more", "@manual", ignore), { code: "busy" });
       await assert.rejects(client.schedules.set("more", "@manual", { handler: "other" }), { code: "busy" });

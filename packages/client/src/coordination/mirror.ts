@@ -35,7 +35,7 @@ export type MirrorOptions = {
   readonly checks?: PeriodicChecks;
   /** While this returns true, one successful read for each session of the watch is enough. */
   readonly trustsWatch?: () => boolean;
-  /** The memory that the owner needs for an entry, besides the mirror's own. */
+  /** The memory that the owner needs for an entry, besides the mirror's own. A copy with it is the first to stop when memory is short. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
   /** Called when a copy that was loaded stops following the store. Default: the client's `onEvent`, or else a process warning. */
   readonly onTooLarge?: (error: ClientError) => void;
@@ -59,6 +59,8 @@ const sharedProbeKeysMin = 1000;
 const entryOverheadBytes = 450;
 /** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
 const overdraftShare = 1 / 8;
+/** Locks and schedules get more than maps and machines, so that those cannot stop them. */
+const essentialOverdraftShare = 5 / 8;
 /** Loads that do not fit take at most this share of the time. */
 const vainLoadShare = 0.1;
 
@@ -256,8 +258,8 @@ export class Mirror {
   /** Makes the copy's charge at least `bytes`. Throws ClientError `too-large`. */
   private reserve(bytes: number): void {
     if (bytes <= this.chargedBytes || this.signal.aborted) return;
-    if (this.coordinator.budget.hasOverdraft(bytes - this.chargedBytes, overdraftShare))
-      return this.charge(bytes);
+    const share = this.options.ownerBytes === undefined ? essentialOverdraftShare : overdraftShare;
+    if (this.coordinator.budget.hasOverdraft(bytes - this.chargedBytes, share)) return this.charge(bytes);
     const text = `the keys under ${this.prefix} do not fit the client's memory budget`;
     const remedy = "delete some of them, or raise Node's --max-old-space-size";
     const error = new ClientError("too-large", text, { remedy });
