@@ -53,7 +53,7 @@ async function meddledWith(): Promise<Run> {
   await run.act({ kind: "x-link-cut", links: ["a>b"], selector: named("a"), durationMs: null });
   await run.reach(1_200_456);
   await run.act(call("write", named("c")));
-  for (const { id } of run.plan.faults.slice(0, 2)) await run.mend(id);
+  for (const { id } of run.plan.faults.slice(0, 2)) await run.heal(id);
   await run.reach(Number.POSITIVE_INFINITY);
   return run;
 }

@@ -113,7 +113,7 @@ export function memberControls(player: Player): View {
     const found = active.find(isIt);
     return found === undefined
       ? button(begin, () => player.act(action), more)
-      : button(end, () => player.mend(found.id), { ...more, class: "on" });
+      : button(end, () => player.heal(found.id), { ...more, class: "on" });
   };
   const link = (from: string, to: string): View =>
     toggle(
@@ -154,7 +154,7 @@ export function memberControls(player: Player): View {
         { class: "row" },
         active.map((span) => {
           const text = `${faultLabel(span.kind)} ${span.cuts.length > 0 ? describeCuts(span.cuts) : whom(span).join(" ")}`;
-          return button(`${text} ✕`, () => player.mend(span.id), {
+          return button(`${text} ✕`, () => player.heal(span.id), {
             key: span.id,
             class: "chip on",
             "aria-label": `End: ${text}`,
@@ -195,7 +195,7 @@ function partitionControls(player: Player, active: readonly FaultSpan[]): View {
         title: "Separate the group from the other members",
         disabled: [0, names.length].includes(group.length) || blocking.some((span) => separates(span, group)),
       }),
-      button("Heal", () => player.mend(...blocking.map(({ id }) => id)), {
+      button("Heal", () => player.heal(...blocking.map(({ id }) => id)), {
         title: "End all partitions, and restore all links",
         disabled: blocking.length === 0,
       }),

@@ -111,9 +111,9 @@ export class Player {
     this.meddle((run) => run.act(action));
   }
 
-  mend(...ids: readonly string[]): void {
+  heal(...ids: readonly string[]): void {
     this.meddle(async (run) => {
-      for (const id of ids) await run.mend(id);
+      for (const id of ids) await run.heal(id);
     });
   }
 

@@ -74,7 +74,7 @@ export class Run {
   }
 
   /** Ends a fault that began when its plan said, in the same way. */
-  async mend(id: string): Promise<void> {
+  async heal(id: string): Promise<void> {
     const atMs = this.simulation.faults.freeMs();
     this.simulation.faults.endAt(id, atMs);
     const ended = (fault: Fault): Fault => ({
