@@ -1,6 +1,6 @@
 /**
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
- * share. Dependencies from npm stay dependencies, except for gRPC.
+ * share. Dependencies from npm stay dependencies, except for gRPC and the OpenTelemetry SDK.
  *
  * `quorate serve` and the member of `join()` are bundled separately, by `server-script.ts`.
  */
@@ -17,7 +17,7 @@ import {
   type OnLoadResult,
   type Plugin,
 } from "esbuild";
-import { linkGrpc, writeLibraries } from "./inlined-libraries.ts";
+import { linkLibraries, writeLibraries } from "./inlined-libraries.ts";
 import { serverEntries, writeServerScript } from "./server-script.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
@@ -153,7 +153,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     ...Object.keys(readDependencies(root, "optionalDependencies")),
     ...readPeers(root),
   ];
-  const links = [linkGrpc, linkPages];
+  const links = [linkLibraries, linkPages];
   const options: BuildOptions = {
     outdir: outputDir,
     absWorkingDir: root,

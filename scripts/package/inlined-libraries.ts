@@ -1,6 +1,6 @@
 /**
- * Third-party libraries of which the package has copies, each in one CommonJS file, `dist/library-NAME.cjs`. They are dependencies
- * too. Only gRPC's copy runs outside Jest: the original stalls under fake timers.
+ * Third-party libraries of which the package has copies, each in one CommonJS file, `dist/library-NAME.cjs`. Two of them run outside
+ * Jest: gRPC, whose original stalls under fake timers, and the OpenTelemetry SDK, which alone is not also a dependency.
  */
 
 import { writeFileSync } from "node:fs";
@@ -9,11 +9,12 @@ import { join } from "node:path";
 import { build, type Metafile, type Plugin } from "esbuild";
 import { bundledGrpc, grpcPackage } from "./bundled-grpc.ts";
 import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.ts";
+import { tracingLibraries } from "./workspace.ts";
 
 /** These are ES modules, or call `import()`. Jest supports neither by default, so the CommonJS build uses copies. */
 const jestLibraries: readonly string[] = ["cockatiel", "jose"];
 
-export const inlinedLibraries: readonly string[] = [grpcPackage, ...jestLibraries];
+export const inlinedLibraries: readonly string[] = [grpcPackage, ...tracingLibraries, ...jestLibraries];
 
 /** A name resolver must be registered in the application's own copy of gRPC. Without one, the subpath stays importable. */
 const applicationGrpc = {
@@ -51,7 +52,7 @@ function link(libraries: readonly string[]): Plugin {
   };
 }
 
-export const linkGrpc: Plugin = link([grpcPackage]);
+export const linkLibraries: Plugin = link([grpcPackage, ...tracingLibraries]);
 export const linkJestLibraries: Plugin = link(jestLibraries);
 
 /**
@@ -76,16 +77,16 @@ export async function writeLibraries(
         bundle: true,
         format: "cjs",
         platform: "node",
-        // ES modules leave less unused code.
+        // ES modules leave less unused code, but those of the gRPC exporter call `createRequire`, which cannot be bundled.
         mainFields: ["module", "main"],
-        conditions: [],
+        conditions: library.endsWith("otlp-grpc") ? ["require"] : [],
         logOverride: { "empty-import-meta": "error" },
         supported: { "dynamic-import": false },
         external: external.filter((name) => name !== library),
         minifyWhitespace: true,
         lineLimit: 120,
         metafile: true,
-        plugins: [linkGrpc, bundledGrpc],
+        plugins: [link(inlinedLibraries), bundledGrpc],
         logLevel: "warning",
       });
     }),

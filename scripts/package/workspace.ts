@@ -26,7 +26,16 @@ export function readModules(root: string): ReadonlyMap<string, string> {
   );
 }
 
-/** The third-party dependencies of all workspace packages, with their version ranges. */
+/** The OpenTelemetry SDK takes 18 MB when installed, so the published package has a copy instead of these dependencies. */
+export const tracingLibraries: readonly string[] = [
+  "@opentelemetry/exporter-trace-otlp-grpc",
+  "@opentelemetry/exporter-trace-otlp-http",
+  "@opentelemetry/exporter-trace-otlp-proto",
+  "@opentelemetry/resources",
+  "@opentelemetry/sdk-trace",
+];
+
+/** The third-party dependencies of all workspace packages that are installed with the published one, with their version ranges. */
 export function readDependencies(
   root: string,
   kind: "dependencies" | "optionalDependencies",
@@ -34,7 +43,7 @@ export function readDependencies(
   const all = readManifests(root).flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}));
   return Object.fromEntries(
     all
-      .filter(([name]) => !name.startsWith("@quorate/"))
+      .filter(([name]) => !name.startsWith("@quorate/") && !tracingLibraries.includes(name))
       .toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
 }

@@ -135,16 +135,19 @@ export function describeHosts(context: PackageTestContext): void {
         cwd = await install("commonjs", [], { "program.js": program });
       });
 
-      test("the installation takes at most 120 MB, has the libraries that released programs import, and not AWS's SDK", async () => {
+      test("the installation takes at most 120 MB, has the libraries that released programs import, and neither AWS's SDK nor OpenTelemetry's", async () => {
         assert.deepEqual(globSync("node_modules/@aws-sdk/*", { cwd }), []);
+        assert.deepEqual(globSync("node_modules/@opentelemetry/*", { cwd }), [
+          "node_modules/@opentelemetry/api",
+        ]);
         const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
         assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
-        const program = `for (const name of ["@grpc/grpc-js", "@opentelemetry/sdk-trace", "yaml"]) require(name);`;
+        const program = `for (const name of ["@grpc/grpc-js", "@opentelemetry/api", "yaml"]) require(name);`;
         await exec(process.execPath, ["--eval", program], { cwd });
       });
 
       for (const protocol of ["grpc", "http/protobuf", "http/json"])
-        test(`the installed OpenTelemetry SDK exports traces with ${protocol}`, {
+        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, {
           skip: protocol === "http/json" && context.isShort,
         }, async (running) => {
           const collector = protocol === "grpc" ? createHttp2Server() : createServer();

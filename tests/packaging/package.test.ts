@@ -371,7 +371,7 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "quorate:///web\n");
   });
 
-  test("outside Jest, only gRPC runs from a copy, and the bill of materials lists every copy", () => {
+  test("outside Jest, only gRPC and OpenTelemetry run from copies, and the bill of materials lists every copy", () => {
     const read = (path: string): string => readFileSync(join(folder, "node_modules/quorate", path), "utf8");
     const code = packed
       .filter((path) => /^dist\/(?:[\w-]+\.js|serve\.cjs)$/.test(path))
@@ -380,7 +380,17 @@ describe("installed from the packed file", () => {
       .replaceAll("\\\n", "");
     assert.deepEqual(
       new Set(code.match(/library-[\w-]+(?=\.cjs)/g)),
-      new Set(["library-application-grpc", "library-grpc-grpc-js"]),
+      new Set([
+        "library-application-grpc",
+        "library-grpc-grpc-js",
+        ...[
+          "exporter-trace-otlp-grpc",
+          "exporter-trace-otlp-http",
+          "exporter-trace-otlp-proto",
+          "resources",
+          "sdk-trace",
+        ].map((name) => `library-opentelemetry-${name}`),
+      ]),
     );
     const { components } = JSON.parse(read("dist/embedded.cdx.json")) as { components: { name: string }[] };
     assert.deepEqual(

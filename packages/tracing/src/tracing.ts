@@ -5,7 +5,6 @@
 
 import { type Context, type Tracer, trace } from "@opentelemetry/api";
 import type { Sampler, SpanExporter } from "@opentelemetry/sdk-trace";
-import { toError } from "@quorate/foundation";
 import type { Tracing } from "@quorate/server";
 import { CallSpans } from "./call-spans.ts";
 import { MemberSpans } from "./member-spans.ts";
@@ -56,10 +55,7 @@ function tracingBy(spans: SpanMaker): Tracing {
 /** Called with the reason when traces cannot be sent, and with null when sending resumes. */
 export type DeliveryListener = (trouble: string | null) => void;
 
-/**
- * Loads the OpenTelemetry SDK and starts exporting.
- * @throws Error if the SDK is missing; the message names the packages to install
- */
+/** Loads the OpenTelemetry SDK and starts exporting. */
 export async function openTracing(
   settings: TracingSettings,
   onDelivery: DeliveryListener = () => undefined,
@@ -68,9 +64,7 @@ export async function openTracing(
     import("@opentelemetry/sdk-trace"),
     import("@opentelemetry/resources"),
     makeExporter(settings),
-  ]).catch((error: unknown) => {
-    throw explain(error);
-  });
+  ]);
   const { AlwaysOnSampler, BatchSpanProcessor, ParentBasedSampler, TraceIdRatioBasedSampler } = sdk;
   const byShare = new TraceIdRatioBasedSampler(settings.share);
   const usual = settings.obeysCallers ? new ParentBasedSampler({ root: byShare }) : byShare;
@@ -134,22 +128,4 @@ function rareAlways(usual: Sampler, always: Sampler): Sampler {
     },
     toString: () => `Rare traces, and ${usual.toString()}`,
   };
-}
-
-function explain(error: unknown): Error {
-  const isMissing =
-    error instanceof Error && "code" in error && String(error.code).endsWith("MODULE_NOT_FOUND");
-  if (!isMissing) return toError(error);
-  const packages = [
-    "sdk-trace",
-    "resources",
-    "exporter-trace-otlp-grpc",
-    "exporter-trace-otlp-http",
-    "exporter-trace-otlp-proto",
-  ]
-    .map((name) => `@opentelemetry/${name}`)
-    .join(" ");
-  return new Error(`OpenTelemetry is not installed; to enable tracing, run: npm install ${packages}`, {
-    cause: error,
-  });
 }
