@@ -20,7 +20,14 @@ const derOf = (pem: string): Buffer => new X509Certificate(pem).raw;
 describe("host name verification", () => {
   const { cert } = authority.issue({
     commonName: "common.example",
-    dnsNames: ["one.example", "*.wide.example", "*.local", "UPPER.example", "odd name"],
+    dnsNames: [
+      "one.example",
+      "*.wide.example",
+      "*.local",
+      "UPPER.example",
+      "odd name",
+      "a, DNS:inner.example",
+    ],
     addresses: ["10.0.0.1"],
   });
   const certificate = new X509Certificate(cert);
@@ -30,6 +37,8 @@ describe("host name verification", () => {
     ["one.example.", true],
     ["upper.example", true],
     ["odd name", true],
+    ["a, DNS:inner.example", true],
+    ["inner.example", false],
     ["10.0.0.1", true],
     ["10.0.0.2", false],
     ["common.example", false],

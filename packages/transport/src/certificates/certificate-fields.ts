@@ -13,14 +13,9 @@ export type CertificateFields = {
   readonly serial: string;
   /** See {@link nameText}. */
   readonly issuer: string;
-  readonly dnsNames: readonly string[];
 };
 
 const versionTag = 0xa0;
-const extensionsTag = 0xa3;
-const dnsNameTag = 0x82;
-/** 2.5.29.17 */
-const alternativeNameOid = Buffer.from([0x55, 0x1d, 0x11]);
 
 /** Reads the fields of a certificate in DER. @throws RangeError if the bytes are not a certificate */
 export function certificateFields(certificate: Buffer): CertificateFields {
@@ -30,11 +25,7 @@ export function certificateFields(certificate: Buffer): CertificateFields {
   const [serial, , issuer] = parts;
   if (serial?.tag !== DerTag.integer || issuer === undefined)
     throw new RangeError("the data is not a certificate");
-  return {
-    serial: serialText(serial),
-    issuer: nameText(issuer),
-    dnsNames: dnsNames(parts.find(({ tag }) => tag === extensionsTag)),
-  };
+  return { serial: serialText(serial), issuer: nameText(issuer) };
 }
 
 /** A serial number as text, without leading zeros. */
@@ -77,18 +68,13 @@ function textOf(tag: number, content: Buffer): string {
   }
 }
 
-function dnsNames(extensions: Der | undefined): readonly string[] {
-  if (extensions === undefined) return [];
-  const [list] = partsOf(extensions);
-  const names: string[] = [];
-  for (const extension of list === undefined ? [] : partsOf(list)) {
-    const [type, ...more] = partsOf(extension);
-    const value = more.at(-1);
-    if (value === undefined || type?.content.equals(alternativeNameOid) !== true) continue;
-    for (const { tag, content } of partsOf(readDer(value.content)))
-      if (tag === dnsNameTag) names.push(content.toString("latin1"));
-  }
-  return names;
+/** The DNS names among a certificate's alternative names. Node writes an unusual name as JSON, and escapes every comma in it. */
+export function dnsNamesOf({ subjectAltName = "" }: X509Certificate): readonly string[] {
+  return subjectAltName
+    .split(", ")
+    .filter((entry) => entry.startsWith("DNS:"))
+    .map((entry) => entry.slice("DNS:".length))
+    .map((name) => (name.startsWith('"') ? (JSON.parse(name) as string) : name));
 }
 
 /**
@@ -100,7 +86,7 @@ export function isForHost(certificate: X509Certificate, host: string): boolean {
   const address = host.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) !== 0) return certificate.checkIP(address) !== undefined;
   const name = host.toLowerCase();
-  return certificateFields(certificate.raw).dnsNames.some((pattern) => matches(pattern.toLowerCase(), name));
+  return dnsNamesOf(certificate).some((pattern) => matches(pattern.toLowerCase(), name));
 }
 
 function matches(pattern: string, name: string): boolean {

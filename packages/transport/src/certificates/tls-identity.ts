@@ -16,7 +16,7 @@ import {
 import { type CancelTimer, type Clock, errorMessage, type WallClock } from "@quorate/foundation";
 import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
-import { certificateFields, isForHost } from "./certificate-fields.ts";
+import { dnsNamesOf, isForHost } from "./certificate-fields.ts";
 import type { SelfSigned } from "./certificate-maker.ts";
 import {
   type CertificateRejection,
@@ -153,7 +153,7 @@ export class TlsIdentity implements LinkSecurity {
     const certificate = socket === null ? null : peerCertificate(socket);
     if (socket === null || certificate === null) return false;
     const common = commonNamesOf(socket);
-    const { dnsNames } = certificateFields(certificate.raw);
+    const dnsNames = dnsNamesOf(certificate);
     return (
       (allowedNames ?? []).some((name) => common.includes(name) || dnsNames.includes(name)) ||
       (allowedCommonNames ?? []).some((name) => common.includes(name)) ||
