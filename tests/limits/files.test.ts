@@ -21,16 +21,13 @@ import { withRegularFile } from "../../packages/operations/src/files/input-file.
 import type * as ImportSource from "../../packages/operations/src/transfer/import-source.ts";
 import { readKeys } from "../../packages/server/src/encryption/key-file.ts";
 import { expandParameters } from "../../packages/sim/src/scenario/parameters.ts";
-import {
-  keepSelfSigned,
-  makeKeys,
-  makeRevocationList,
-} from "../../packages/transport/src/certificates/certificate-maker.ts";
+import { makeKeys, makeRevocationList } from "../../packages/transport/src/certificates/certificate-maker.ts";
 import {
   CredentialFiles,
   type CredentialPaths,
 } from "../../packages/transport/src/certificates/credential-files.ts";
 import { pemOf } from "../../packages/transport/src/certificates/der.ts";
+import { keepSelfSigned } from "../../packages/transport/src/certificates/self-signed.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { runCapped } from "./kit.ts";
 

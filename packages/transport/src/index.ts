@@ -14,7 +14,6 @@ export {
   parseAddress,
   parseListenAddress,
 } from "./address.ts";
-export { isForHost } from "./certificates/certificate-fields.ts";
 export {
   type CertificateRejection,
   peerCertificate,
@@ -23,6 +22,7 @@ export {
   subjectOf,
 } from "./certificates/certificate-rejection.ts";
 export { type CertificateEnd, CredentialFiles, type Credentials } from "./certificates/credential-files.ts";
+export { isForHost } from "./certificates/host-names.ts";
 export { allowPartialChains } from "./certificates/partial-chains.ts";
 export type { TlsOptions } from "./certificates/tls-identity.ts";
 export { type RefusalCauseName } from "./connections/admission.ts";

@@ -9,9 +9,9 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { isForHost } from "../src/certificates/certificate-fields.ts";
 import { CredentialFiles, type Credentials } from "../src/certificates/credential-files.ts";
 import { pemOf } from "../src/certificates/der.ts";
+import { isForHost } from "../src/certificates/host-names.ts";
 import { readRevocationLists, revokedSerial } from "../src/certificates/revocation-list.ts";
 
 const authority = new TestAuthority("Root");

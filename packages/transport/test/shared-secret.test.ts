@@ -11,7 +11,7 @@ import { inspect } from "node:util";
 import { MessageType } from "@quorate/raft";
 import { until } from "@quorate/testkit";
 import { parseAddress } from "../src/address.ts";
-import { keepSelfSigned } from "../src/certificates/certificate-maker.ts";
+import { keepSelfSigned } from "../src/certificates/self-signed.ts";
 import { makeNodeClock, nodeWallClock } from "../src/node-seams.ts";
 import { Inquirer } from "../src/tcp/inquiry.ts";
 import { heartbeat } from "./messages.ts";

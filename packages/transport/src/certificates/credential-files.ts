@@ -12,10 +12,10 @@ import { normalizePem } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import { readBounded } from "@quorate/foundation/bounded-read";
 import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
-import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
 import { subjectOf } from "./certificate-rejection.ts";
 import { blocksOf, isDer } from "./der.ts";
 import { type RevocationList, readRevocationLists } from "./revocation-list.ts";
+import { keepSelfSigned, type SelfSigned } from "./self-signed.ts";
 
 /** Where they are, in PEM or DER. */
 export type CredentialPaths = {

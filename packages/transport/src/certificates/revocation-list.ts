@@ -4,8 +4,9 @@
  * cannot lock out every peer. Like the CA file, the lists are trusted without verification.
  */
 
-import { certificateFields, nameText, serialText } from "./certificate-fields.ts";
 import { blocksOf, type Der, DerTag, partsOf, readDer } from "./der.ts";
+
+const versionTag = 0xa0;
 
 /** One CA's revocation list. */
 export type RevocationList = {
@@ -63,4 +64,55 @@ function timeOf({ tag, content }: Der): number {
   return Date.parse(
     `${century}${text}`.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d).*$/, "$1-$2-$3T$4:$5:$6Z"),
   );
+}
+
+/** The serial number and issuer of a certificate in DER, in the form that a list has them. @throws RangeError if the bytes are not a certificate */
+function certificateFields(certificate: Buffer): { readonly serial: string; readonly issuer: string } {
+  const [body] = partsOf(readDer(certificate));
+  const [first, ...others] = body === undefined ? [] : partsOf(body);
+  const parts = first?.tag === versionTag ? others : first === undefined ? [] : [first, ...others];
+  const [serial, , issuer] = parts;
+  if (serial?.tag !== DerTag.integer || issuer === undefined)
+    throw new RangeError("the data is not a certificate");
+  return { serial: serialText(serial), issuer: nameText(issuer) };
+}
+
+/** A serial number as text, without leading zeros. */
+function serialText({ content }: Der): string {
+  return content.toString("hex").replace(/^(00)+(?=.)/, "");
+}
+
+/**
+ * A distinguished name as a text that is equal for names that are (§7.1): whichever type of string was used, whatever the
+ * case, and however many spaces.
+ */
+function nameText(name: Der): string {
+  const attributes: string[] = [];
+  for (const set of partsOf(name)) {
+    for (const attribute of partsOf(set)) {
+      const [type, value] = partsOf(attribute);
+      if (type !== undefined && value !== undefined)
+        attributes.push(`${type.content.toString("hex")}=${JSON.stringify(valueText(value))}`);
+    }
+  }
+  return attributes.join(",");
+}
+
+function valueText({ tag, content }: Der): string {
+  return textOf(tag, content).trim().replaceAll(/\s+/g, " ").toLowerCase();
+}
+
+function textOf(tag: number, content: Buffer): string {
+  switch (tag) {
+    case DerTag.utf8String:
+      return content.toString("utf8");
+    case DerTag.printableString:
+    case DerTag.ia5String:
+    case DerTag.teletexString:
+      return content.toString("latin1");
+    case DerTag.bmpString:
+      return content.length % 2 === 0 ? Buffer.from(content).swap16().toString("utf16le") : "";
+    default:
+      return `#${content.toString("hex")}`;
+  }
 }

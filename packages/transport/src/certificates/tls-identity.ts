@@ -16,8 +16,6 @@ import {
 import { type CancelTimer, type Clock, errorMessage, type WallClock } from "@quorate/foundation";
 import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
-import { dnsNamesOf, isForHost } from "./certificate-fields.ts";
-import type { SelfSigned } from "./certificate-maker.ts";
 import {
   type CertificateRejection,
   peerCertificate,
@@ -26,7 +24,9 @@ import {
   rejectionText,
 } from "./certificate-rejection.ts";
 import { CredentialFiles, type Credentials } from "./credential-files.ts";
+import { dnsNamesOf, isForHost } from "./host-names.ts";
 import type { LinkSecurity } from "./link-security.ts";
+import type { SelfSigned } from "./self-signed.ts";
 
 /** TLS between members. All files are PEM or DER. */
 export type TlsOptions = {
