@@ -12,7 +12,13 @@ import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.t
 import { tracingLibraries } from "./workspace.ts";
 
 /** These are ES modules, or call `import()`. Jest supports neither by default, so the CommonJS build uses copies. */
-const jestLibraries: readonly string[] = ["cockatiel", "jose"];
+const jestLibraries: readonly string[] = [
+  "@peculiar/asn1-schema",
+  "@peculiar/asn1-x509",
+  "asn1js",
+  "cockatiel",
+  "jose",
+];
 
 export const inlinedLibraries: readonly string[] = [grpcPackage, ...tracingLibraries, ...jestLibraries];
 

@@ -30,6 +30,7 @@ export function writeTracedFiles(root: string, folder: string): void {
     "./serve.cjs",
     ...[
       "@aws-sdk/credential-provider-node",
+      "@peculiar/asn1-x509",
       "aws4fetch",
       "bcryptjs",
       "lmdb",

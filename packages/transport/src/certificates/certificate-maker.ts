@@ -1,6 +1,6 @@
 /**
  * Creates certificates (X.509 v3, RFC 5280) with P-256 keys: for members that generate their own, for the TLS example,
- * and for tests.
+ * and for tests. The libraries take 0.1 s to load, so a member imports this file only when it needs a certificate.
  */
 
 import {
@@ -12,7 +12,9 @@ import {
   sign,
 } from "node:crypto";
 import { isIP } from "node:net";
-import { DerTag, writeDer as der, pemOf } from "./der.ts";
+import { AsnConvert, OctetString } from "@peculiar/asn1-schema";
+import * as x509 from "@peculiar/asn1-x509";
+import { pemOf } from "./der.ts";
 
 /** A certificate's extended key usage. */
 export type CertificateUsage = "client" | "server";
@@ -34,31 +36,10 @@ export type CertificateText = {
 /** The issuer that signs a certificate. */
 export type CertificateSigner = { readonly commonName: string; readonly key: KeyObject };
 
-const dnsNameTag = 0x82;
-const ipAddressTag = 0x87;
-const keyIdentifierTag = 0x80;
-const versionTag = 0xa0;
-const extensionsTag = 0xa3;
-
-const oid = (...bytes: readonly number[]): Buffer => der(DerTag.oid, Buffer.from(bytes));
-const commonNameOid = oid(0x55, 4, 3);
-const extensionOids = {
-  subjectKeyId: oid(0x55, 0x1d, 0x0e),
-  keyUsage: oid(0x55, 0x1d, 0x0f),
-  alternativeName: oid(0x55, 0x1d, 0x11),
-  basicConstraints: oid(0x55, 0x1d, 0x13),
-  authorityKeyId: oid(0x55, 0x1d, 0x23),
-  extendedKeyUsage: oid(0x55, 0x1d, 0x25),
-};
-const usageOids: Readonly<Record<CertificateUsage, Buffer>> = {
-  server: oid(0x2b, 6, 1, 5, 5, 7, 3, 1),
-  client: oid(0x2b, 6, 1, 5, 5, 7, 3, 2),
-};
-/** Bit strings, each preceded by its number of unused bits: keyCertSign with cRLSign, and digitalSignature. */
-const keyUsages = { authority: Buffer.from([1, 0b0000_0110]), leaf: Buffer.from([7, 0b1000_0000]) };
-const yes = der(DerTag.boolean, Buffer.from([0xff]));
-/** ECDSA with SHA-256, as an algorithm identifier. */
-const algorithm = der(DerTag.sequence, oid(0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2));
+const commonNameOid = "2.5.4.3";
+const usageOids = { server: x509.id_kp_serverAuth, client: x509.id_kp_clientAuth };
+/** ECDSA with SHA-256. */
+const algorithm = new x509.AlgorithmIdentifier({ algorithm: "1.2.840.10045.4.3.2" });
 
 /** A certificate for a key, in PEM. */
 export function makeCertificate(
@@ -70,19 +51,19 @@ export function makeCertificate(
     ...extensionsOf(text),
     ...(text.isStrict ? keyExtensionsOf(text, publicKey, signer) : []),
   ];
-  const body = der(
-    DerTag.sequence,
-    der(versionTag, der(DerTag.integer, Buffer.from([2]))),
-    // Positive and without zeros in front.
-    der(DerTag.integer, Buffer.concat([Buffer.from([1]), randomBytes(15)])),
-    algorithm,
-    nameOf(signer.commonName),
-    der(DerTag.sequence, timeOf(text.validFrom), timeOf(text.validTo)),
-    nameOf(text.commonName),
-    publicKey.export({ type: "spki", format: "der" }),
-    ...(extensions.length === 0 ? [] : [der(extensionsTag, der(DerTag.sequence, ...extensions))]),
-  );
-  return pemOf(signed(body, signer.key), "CERTIFICATE");
+  const tbsCertificate = new x509.TBSCertificate({
+    version: x509.Version.v3,
+    // Positive and without leading zeros.
+    serialNumber: Uint8Array.of(1, ...randomBytes(15)).buffer,
+    signature: algorithm,
+    issuer: nameOf(signer.commonName),
+    validity: new x509.Validity({ notBefore: text.validFrom, notAfter: text.validTo }),
+    subject: nameOf(text.commonName),
+    subjectPublicKeyInfo: AsnConvert.parse(derOf(publicKey), x509.SubjectPublicKeyInfo),
+    ...(extensions.length > 0 && { extensions: new x509.Extensions(extensions) }),
+  });
+  const certificate = new x509.Certificate({ tbsCertificate, ...signatureOf(tbsCertificate, signer) });
+  return pemOf(Buffer.from(AsnConvert.serialize(certificate)), "CERTIFICATE");
 }
 
 /** A list of revoked serial numbers, in DER. */
@@ -91,18 +72,22 @@ export function makeRevocationList(
   { thisUpdate, nextUpdate }: { readonly thisUpdate: Date; readonly nextUpdate: Date },
   signer: CertificateSigner,
 ): Buffer {
-  const entries = serials.map((serial) =>
-    der(DerTag.sequence, der(DerTag.integer, serial), timeOf(thisUpdate)),
+  const revocationDate = new x509.Time(thisUpdate);
+  const revokedCertificates = serials.map(
+    (serial) =>
+      new x509.RevokedCertificate({ userCertificate: Uint8Array.from(serial).buffer, revocationDate }),
   );
-  const body = der(
-    DerTag.sequence,
-    algorithm,
-    nameOf(signer.commonName),
-    timeOf(thisUpdate),
-    timeOf(nextUpdate),
-    ...(entries.length === 0 ? [] : [der(DerTag.sequence, ...entries)]),
+  const tbsCertList = new x509.TBSCertList({
+    signature: algorithm,
+    issuer: nameOf(signer.commonName),
+    thisUpdate: revocationDate,
+    nextUpdate: new x509.Time(nextUpdate),
+    ...(serials.length > 0 && { revokedCertificates }),
+  });
+  const { signatureAlgorithm, signatureValue: signature } = signatureOf(tbsCertList, signer);
+  return Buffer.from(
+    AsnConvert.serialize(new x509.CertificateList({ tbsCertList, signatureAlgorithm, signature })),
   );
-  return signed(body, signer.key);
 }
 
 /** A new pair of keys. */
@@ -110,23 +95,28 @@ export function makeKeys(): { readonly publicKey: KeyObject; readonly privateKey
   return generateKeyPairSync("ec", { namedCurve: "P-256" });
 }
 
-function signed(body: Buffer, key: KeyObject): Buffer {
-  const signature = der(DerTag.bitString, Buffer.from([0]), sign("sha256", body, key));
-  return der(DerTag.sequence, body, algorithm, signature);
+function signatureOf(
+  body: object,
+  { key }: CertificateSigner,
+): Pick<x509.Certificate, "signatureAlgorithm" | "signatureValue"> {
+  const signature = sign("sha256", Buffer.from(AsnConvert.serialize(body)), key);
+  return { signatureAlgorithm: algorithm, signatureValue: Uint8Array.from(signature).buffer };
 }
 
-function extension(name: Buffer, value: Buffer, isCritical = false): Buffer {
-  return der(DerTag.sequence, name, ...(isCritical ? [yes] : []), der(DerTag.octetString, value));
+function extension(extnID: string, value: object, critical = false): x509.Extension {
+  return new x509.Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
 }
 
-function extensionsOf({ hosts, usages, isAuthority, isStrict }: CertificateText): readonly Buffer[] {
-  const list = (...values: readonly Buffer[]): Buffer => der(DerTag.sequence, ...values);
+function extensionsOf({ hosts, usages, isAuthority, isStrict }: CertificateText): readonly x509.Extension[] {
+  const constraints = new x509.BasicConstraints({ cA: true });
+  const names = new x509.SubjectAlternativeName(
+    hosts.map((host) => new x509.GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress: host })),
+  );
+  const purposes = new x509.ExtendedKeyUsage(usages?.map((usage) => usageOids[usage]));
   return [
-    ...(isAuthority ? [extension(extensionOids.basicConstraints, list(yes), isStrict)] : []),
-    ...(hosts.length === 0 ? [] : [extension(extensionOids.alternativeName, list(...hosts.map(hostName)))]),
-    ...(usages === null
-      ? []
-      : [extension(extensionOids.extendedKeyUsage, list(...usages.map((usage) => usageOids[usage])))]),
+    ...(isAuthority ? [extension(x509.id_ce_basicConstraints, constraints, isStrict)] : []),
+    ...(hosts.length === 0 ? [] : [extension(x509.id_ce_subjectAltName, names)]),
+    ...(usages === null ? [] : [extension(x509.id_ce_extKeyUsage, purposes)]),
   ];
 }
 
@@ -134,51 +124,28 @@ function keyExtensionsOf(
   { isAuthority }: CertificateText,
   publicKey: KeyObject,
   signer: CertificateSigner,
-): readonly Buffer[] {
-  const signerId = der(keyIdentifierTag, keyIdOf(createPublicKey(signer.key)));
+): readonly x509.Extension[] {
+  const { keyCertSign, cRLSign, digitalSignature } = x509.KeyUsageFlags;
+  const keyIdentifier = new x509.KeyIdentifier(keyIdOf(createPublicKey(signer.key)));
+  const usage = new x509.KeyUsage(isAuthority ? keyCertSign | cRLSign : digitalSignature);
   return [
-    extension(extensionOids.subjectKeyId, der(DerTag.octetString, keyIdOf(publicKey))),
-    extension(extensionOids.authorityKeyId, der(DerTag.sequence, signerId)),
-    extension(
-      extensionOids.keyUsage,
-      der(DerTag.bitString, keyUsages[isAuthority ? "authority" : "leaf"]),
-      true,
-    ),
+    extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyIdOf(publicKey))),
+    extension(x509.id_ce_authorityKeyIdentifier, new x509.AuthorityKeyIdentifier({ keyIdentifier })),
+    extension(x509.id_ce_keyUsage, usage, true),
   ];
 }
 
 /** Must not change: a CA that was made earlier is found by this value. */
 function keyIdOf(publicKey: KeyObject): Buffer {
-  return createHash("sha1")
-    .update(publicKey.export({ type: "spki", format: "der" }))
-    .digest();
+  return createHash("sha1").update(derOf(publicKey)).digest();
 }
 
-function hostName(host: string): Buffer {
-  return isIP(host) === 0 ? der(dnsNameTag, Buffer.from(host)) : der(ipAddressTag, addressBytes(host));
+function derOf(publicKey: KeyObject): Buffer {
+  return publicKey.export({ type: "spki", format: "der" });
 }
 
-function addressBytes(address: string): Buffer {
-  if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number));
-  // The URL parser normalizes the address to groups of up to four digits, with at most one `::`.
-  const [head = "", tail = ""] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
-  const groups = (text: string): readonly string[] => (text === "" ? [] : text.split(":"));
-  const [first, last] = [groups(head), groups(tail)];
-  const gap = Array.from({ length: 8 - first.length - last.length }, () => "0");
-  const digits = [...first, ...gap, ...last].map((group) => group.padStart(4, "0"));
-  return Buffer.from(digits.join(""), "hex");
-}
-
-function nameOf(commonName: string): Buffer {
-  if (commonName === "") return der(DerTag.sequence);
-  const attribute = der(DerTag.sequence, commonNameOid, der(DerTag.utf8String, Buffer.from(commonName)));
-  return der(DerTag.sequence, der(DerTag.set, attribute));
-}
-
-/** RFC 5280 §4.1.2.5 requires UTCTime for the years 1950 to 2049. */
-function timeOf(date: Date): Buffer {
-  const text = date.toISOString().replaceAll(/[-:T]/g, "").slice(0, 14);
-  return text >= "1950" && text < "2050"
-    ? der(DerTag.utcTime, Buffer.from(`${text.slice(2)}Z`))
-    : der(DerTag.generalizedTime, Buffer.from(`${text}Z`));
+function nameOf(commonName: string): x509.Name {
+  const value = new x509.AttributeValue({ utf8String: commonName });
+  const attribute = new x509.AttributeTypeAndValue({ type: commonNameOid, value });
+  return new x509.Name(commonName === "" ? [] : [new x509.RelativeDistinguishedName([attribute])]);
 }

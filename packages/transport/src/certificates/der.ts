@@ -1,5 +1,5 @@
 /**
- * Certificate encodings: the subset of DER (ITU-T X.690) that certificates need (definite lengths, one-byte tags), and
+ * Certificate encodings: a reader for the subset of DER (ITU-T X.690) that revocation needs (definite lengths, one-byte tags), and
  * files in PEM (RFC 7468) or DER, which many tools write under the same file names.
  */
 
@@ -8,11 +8,7 @@ export type Der = { readonly tag: number; readonly content: Buffer; readonly byt
 
 /** Tags by the names of RFC 5280. */
 export const DerTag = {
-  boolean: 0x01,
   integer: 0x02,
-  bitString: 0x03,
-  octetString: 0x04,
-  oid: 0x06,
   utf8String: 0x0c,
   printableString: 0x13,
   teletexString: 0x14,
@@ -21,7 +17,6 @@ export const DerTag = {
   generalizedTime: 0x18,
   bmpString: 0x1e,
   sequence: 0x30,
-  set: 0x31,
 } as const;
 
 /** The value that begins at a byte. @throws RangeError if it does not end within the bytes */
@@ -46,17 +41,6 @@ export function* partsOf({ content }: Pick<Der, "content">): Generator<Der, unde
     yield part;
     at += part.bytes.length;
   }
-}
-
-/** Makes a value. */
-export function writeDer(tag: number, ...contents: readonly Buffer[]): Buffer {
-  const content = Buffer.concat(contents);
-  const { length } = content;
-  if (length < 0x80) return Buffer.concat([Buffer.from([tag, length]), content]);
-  const digits = Buffer.alloc(4);
-  digits.writeUInt32BE(length);
-  const significant = digits.subarray(digits.findIndex((digit) => digit !== 0));
-  return Buffer.concat([Buffer.from([tag, 0x80 | significant.length]), significant, content]);
 }
 
 /** The blocks of a kind in a PEM text, in DER; of a file in DER itself. */

@@ -6,7 +6,6 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { errorMessage } from "@quorate/foundation";
-import { makeCertificate, makeKeys } from "./certificate-maker.ts";
 
 /**
  * Settings of the self-signed certificate that a member generates to encrypt its connections without a CA. Such a
@@ -32,6 +31,7 @@ export async function keepSelfSigned(
   nowMs: number,
 ): Promise<void> {
   if (await isGood(certFile, keyFile, nowMs)) return;
+  const { makeCertificate, makeKeys } = await import("./certificate-maker.ts");
   const { publicKey, privateKey } = makeKeys();
   const commonName = "quorate self-signed";
   const validTo = new Date(nowMs);
