@@ -395,7 +395,31 @@ describe("installed from the packed file", () => {
     const { components } = JSON.parse(read("dist/embedded.cdx.json")) as { components: { name: string }[] };
     assert.deepEqual(
       components.map(({ name }) => name),
-      ["@grpc/grpc-js", "@js-sdsl/ordered-map", "cockatiel", "croner", "jose", "valibot"],
+      [
+        "@grpc/grpc-js",
+        "@js-sdsl/ordered-map",
+        ...[
+          "core",
+          "exporter-trace-otlp-grpc",
+          "exporter-trace-otlp-http",
+          "exporter-trace-otlp-proto",
+          "otlp-exporter-base",
+          "otlp-grpc-exporter-base",
+          "otlp-transformer",
+          "resources",
+          "sdk-metrics",
+          "sdk-trace",
+          "semantic-conventions",
+        ].map((name) => `@opentelemetry/${name}`),
+        "@peculiar/asn1-schema",
+        "@peculiar/asn1-x509",
+        "@peculiar/utils",
+        "asn1js",
+        "cockatiel",
+        "croner",
+        "jose",
+        "valibot",
+      ],
     );
   });
 
