@@ -233,6 +233,18 @@ test("S3: a listing leaves out an archive whose prefix lies in the folder", opti
   assert.deepEqual(await bucket.list("parts"), ["parts/own"]);
 });
 
+test("S3: a listing returns keys with spaces, entities and digits as stored", options, async (context) => {
+  const [server, bucket] = await startS3(context);
+  const contents = [" a b ", "007", "R&amp;D&#39;s", "x&amp;lt;"].map(
+    (key) => `<Contents><Key>prefix/log/${key}</Key></Contents>`,
+  );
+  server.intercept = () => ({
+    status: 200,
+    body: `<ListBucketResult>${contents.join("")}</ListBucketResult>`,
+  });
+  assert.deepEqual(await bucket.list("log"), ["log/ a b ", "log/007", "log/R&D's", "log/x&lt;"]);
+});
+
 test("S3: an invalid session token does not appear in the error", options, async (context) => {
   const [server] = await startS3(context);
   const credentials = async () => ({

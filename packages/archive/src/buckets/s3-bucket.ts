@@ -11,7 +11,7 @@ import { AwsV4Signer } from "aws4fetch";
 import { ArchiveError } from "../archive-error.ts";
 import { type Bucket, type StoredObject, silenceMsMin } from "./bucket.ts";
 import type { CredentialSource, Environment } from "./s3-credentials.ts";
-import { codeOf, connectionError, elementOf, responseError, type S3Response } from "./s3-errors.ts";
+import { codeOf, connectionError, elementsOf, responseError, type S3Response } from "./s3-errors.ts";
 
 const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
 const silenceMsMax = 10_000;
@@ -129,11 +129,10 @@ export class S3Bucket implements Bucket {
       const response = await this.send({ method: "GET", url: `${this.bucketUrl}/?${query.toString()}` });
       const xml = response.body.toString();
       if (response.status !== 200 || !xml.includes("</ListBucketResult>")) throw this.errorOf(response);
-      for (const [, key = ""] of xml.matchAll(/<Key>([^<]*)<\/Key>/g))
-        keys.push(key.slice(this.prefix.length));
-      if (elementOf(xml, "IsTruncated") !== "true")
+      for (const key of elementsOf(xml, "Key")) keys.push(key.slice(this.prefix.length));
+      if (elementsOf(xml, "IsTruncated")[0] !== "true")
         return keys.filter((key) => !key.includes("/", folder.length + 1)).sort();
-      const token = elementOf(xml, "NextContinuationToken");
+      const [token = ""] = elementsOf(xml, "NextContinuationToken");
       if (token === "" || token === query.get("continuation-token"))
         throw new ArchiveError("unsupported", `the server of ${this.name} cannot continue a listing`);
       query.set("continuation-token", token);

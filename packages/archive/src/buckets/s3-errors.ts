@@ -49,7 +49,7 @@ export function responseError(
       "no-bucket",
       `the bucket of ${bucket.name} does not exist; create it, or correct the URL. The server ${what}`,
     );
-  const region = response.headers["x-amz-bucket-region"] ?? elementOf(errorBodyOf(response), "Region");
+  const region = response.headers["x-amz-bucket-region"] ?? elementsOf(errorBodyOf(response), "Region")[0];
   if (typeof region === "string" && /^[\w-]{1,64}$/.test(region) && region !== bucket.region)
     return new ArchiveError(
       "invalid",
@@ -130,9 +130,11 @@ export function connectionError(
 
 const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
-/** The text of the first element with this name; empty if there is none. */
-export function elementOf(xml: string, name: string): string {
-  return unescapeXml(new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? "");
+/** The texts of the elements with this name. */
+export function elementsOf(xml: string, name: string): readonly string[] {
+  return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, "g"))].map(([, text = ""]) =>
+    unescapeXml(text),
+  );
 }
 
 function unescapeXml(text: string): string {
