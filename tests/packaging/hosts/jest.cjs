@@ -25,6 +25,22 @@ test("a server and a gRPC client work", async () => {
   await server.stop();
 });
 
+test("a server generates its certificate", async () => {
+  const server = await require("quorate").startServer({
+    listenClientUrls: ["https://127.0.0.1:0"],
+    listenPeerUrls: ["http://127.0.0.1:0"],
+    clientTls: {
+      certFile: "tls/client.crt",
+      keyFile: "tls/client.key",
+      caFile: null,
+      clientCertAuth: false,
+      selfSigned: { hosts: ["127.0.0.1"], years: 1 },
+    },
+  });
+  await server.stop();
+  expect(require("node:fs").readFileSync("tls/client.crt", "utf8")).toMatch("BEGIN CERTIFICATE");
+});
+
 for (const legacyFakeTimers of [false, true]) {
   test(`fake timers before the import, legacy: ${legacyFakeTimers}`, () => {
     jest.useFakeTimers({ legacyFakeTimers });
