@@ -106,7 +106,7 @@ function buildFacts(): string {
   return `export const packagedBuild = ${JSON.stringify({ version, commit: readCommit() })};`;
 }
 
-/** Each page is one text by the time when it is published. */
+/** A module that returns the finished HTML of a page. */
 async function builtPage(pageModule: string): Promise<string> {
   const { readPage } = (await import(pathToFileURL(pageModule).href)) as {
     readonly readPage: () => Promise<string>;

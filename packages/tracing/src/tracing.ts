@@ -26,9 +26,9 @@ export type TracingSettings = {
 
 /** Tracing that exports. */
 export type OpenTracing = Tracing & {
-  /** The trace and the span that the running code belongs to, in the words of logs; null: to none. */
+  /** The IDs of the current trace and span, as log fields; null outside a span. */
   ids(): { readonly trace_id: string; readonly span_id: string } | null;
-  /** Sends what waits, and ends. Never rejects. */
+  /** Exports the queued spans, and shuts the exporter down. Never rejects. */
   close(): Promise<void>;
 };
 

@@ -43,7 +43,7 @@ export function* partsOf({ content }: Pick<Der, "content">): Generator<Der, unde
   }
 }
 
-/** The blocks of a kind in a PEM text, in DER; of a file in DER itself. */
+/** The DER of each PEM block with this label. A file in DER is returned as one block. */
 export function blocksOf(file: Buffer, label: string): readonly Buffer[] {
   const text = file.toString("latin1");
   const pattern = new RegExp(`-----BEGIN ${label}-----([^-]+)-----END ${label}-----`, "g");

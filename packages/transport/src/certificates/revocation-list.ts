@@ -23,7 +23,7 @@ export function readRevocationLists(file: Buffer): readonly RevocationList[] {
   return blocks.map(readList);
 }
 
-/** The serial number of the first certificate of a chain that is revoked; null: none is. */
+/** The serial number of the first revoked certificate in a chain; null if none is revoked. */
 export function revokedSerial(lists: readonly RevocationList[], chain: readonly Buffer[]): string | null {
   if (lists.length === 0) return null;
   for (const certificate of chain) {
@@ -57,7 +57,7 @@ function isTime(value: Der | undefined): value is Der {
   return value?.tag === DerTag.utcTime || value?.tag === DerTag.generalizedTime;
 }
 
-/** §4.1.2.5: two digits of a year are of 1950 to 2049. */
+/** §4.1.2.5: a two-digit year lies between 1950 and 2049. */
 function timeOf({ tag, content }: Der): number {
   const text = content.toString("latin1");
   const century = tag === DerTag.generalizedTime ? "" : Number(text.slice(0, 2)) < 50 ? "20" : "19";
@@ -83,8 +83,7 @@ function serialText({ content }: Der): string {
 }
 
 /**
- * A distinguished name as a text that is equal for names that are (§7.1): whichever type of string was used, whatever the
- * case, and however many spaces.
+ * A distinguished name as text for comparison (§7.1). The string type, the case and repeated spaces make no difference.
  */
 function nameText(name: Der): string {
   const attributes: string[] = [];

@@ -21,7 +21,7 @@ export type SelfSigned = {
 const remainingMsMin = 30 * 24 * 3_600_000;
 
 /**
- * Keeps a certificate and its key in two files: makes them if they are missing, or if the certificate ends soon.
+ * Keeps a certificate and its key in two files: generates both if one is missing, or if the certificate expires soon.
  * @throws Error that names the file
  */
 export async function keepSelfSigned(
@@ -30,14 +30,14 @@ export async function keepSelfSigned(
   { hosts, years }: SelfSigned,
   nowMs: number,
 ): Promise<void> {
-  if (await isGood(certFile, keyFile, nowMs)) return;
+  if (await isUsablePair(certFile, keyFile, nowMs)) return;
   const { makeCertificate, makeKeys } = await import("./certificate-maker.ts");
   const { publicKey, privateKey } = makeKeys();
   const commonName = "quorate self-signed";
   const validTo = new Date(nowMs);
   validTo.setUTCFullYear(validTo.getUTCFullYear() + years);
   const cert = makeCertificate(
-    // Clocks differ.
+    // The validity starts an hour early, because a peer's clock may be behind.
     {
       ...{ commonName, hosts, validTo, validFrom: new Date(nowMs - 3_600_000) },
       usages: null,
@@ -55,17 +55,17 @@ export async function keepSelfSigned(
   }
 }
 
-async function isGood(certFile: string, keyFile: string, nowMs: number): Promise<boolean> {
+async function isUsablePair(certFile: string, keyFile: string, nowMs: number): Promise<boolean> {
   try {
     const certificate = new X509Certificate(await readFile(certFile));
-    const isItsKey = certificate.checkPrivateKey(createPrivateKey(await readFile(keyFile)));
-    return isItsKey && Date.parse(certificate.validTo) - nowMs > remainingMsMin;
+    const isMatchingKey = certificate.checkPrivateKey(createPrivateKey(await readFile(keyFile)));
+    return isMatchingKey && Date.parse(certificate.validTo) - nowMs > remainingMsMin;
   } catch {
     return false;
   }
 }
 
-/** Never leaves half a file under the name. */
+/** Replaces a file atomically. */
 async function replace(file: string, text: string, mode: number): Promise<void> {
   await writeFile(`${file}.new`, text, { mode });
   await rename(`${file}.new`, file);
