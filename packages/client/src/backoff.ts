@@ -1,20 +1,13 @@
 /**
- * The backoff between retries.
+ * The client's backoff between retries.
  */
+
+import { backoffMs } from "@quorate/foundation";
 
 /** Returns a random number in [0, 1). */
 export type Random = () => number;
 
-/** Waits grow from here … */
-const firstMs = 50;
-/** … by doubling, to here. */
-const lastMs = 2_000;
-
-/**
- * The backoff in milliseconds after `failures` consecutive failures (from 1): half of an exponentially growing interval
- * plus a random part of the other half. The jitter keeps clients that failed together from retrying together.
- */
+/** The delay in milliseconds after `failures` consecutive failures, counted from 1. */
 export function backOffMs(failures: number, random: Random): number {
-  const spanMs = Math.min(lastMs, firstMs * 2 ** Math.min(failures - 1, 16));
-  return spanMs / 2 + (spanMs / 2) * random();
+  return backoffMs(failures, { firstMs: 50, maxMs: 2_000, jitter: 0.5 }, random);
 }

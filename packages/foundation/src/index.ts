@@ -2,6 +2,7 @@
  * The public interface of `@quorate/foundation`. See README.md.
  */
 
+export { type BackoffLimits, backoffMs } from "./backoff.ts";
 export { channelBindingHeader, channelBindingOf } from "./channel-binding.ts";
 export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";

@@ -3,6 +3,7 @@
  */
 
 import type { MemoryShares } from "@quorate/budget";
+import { backoffMs } from "@quorate/foundation";
 import {
   assembleMember,
   closeLinks,
@@ -91,8 +92,8 @@ export type StoreMemberSeams = MemberSeams & {
 const pinnedBytesMin = 4 * 1024 * 1024;
 /** A replica shares its application's disk, whose limit the free space may not show. */
 const replicaLimits = { unneededLogBytesMax: 32 * 1024 * 1024 };
-/** The most polls of the volume between two attempts at a commit. */
-const pollsMax = 32;
+/** The wait between two attempts at a commit. Its unit is one poll of the volume, not a millisecond. */
+const commitBackoff = { firstMs: 1, maxMs: 32 };
 
 /**
  * Starts a store member with the given dependencies and takes ownership of them.
@@ -194,7 +195,7 @@ export async function assembleStoreMember(
 /** Waits until the free space has grown, or ever longer: a commit may also lack room under a quota, or because a reader holds free pages. */
 async function untilWorthRetrying(volume: Volume, failures: number): Promise<boolean> {
   const { freeBytes } = volume.measure();
-  for (let polls = Math.min(2 ** (failures - 1), pollsMax); polls > 0; polls--) {
+  for (let polls = backoffMs(failures, commitBackoff); polls > 0; polls--) {
     if (!(await volume.untilRetry())) return false;
     if (volume.measure().freeBytes > freeBytes) break;
   }

@@ -2,7 +2,8 @@
  * Every limit and interval of the TCP transport, with its default.
  */
 
-import type { BackoffLimits } from "./connections/back-off.ts";
+import { backoffMs } from "@quorate/foundation";
+import type { Random } from "@quorate/raft";
 import { TransportError } from "./transport-error.ts";
 import { partBytesMin } from "./wire/frame.ts";
 
@@ -10,7 +11,12 @@ import { partBytesMin } from "./wire/frame.ts";
 export type QueueLimits = { readonly messagesMax: number; readonly bytesMax: number };
 
 /** The limits and timeouts of a TCP transport. Times in milliseconds. */
-export type TcpLimits = BackoffLimits & {
+export type TcpLimits = {
+  /** The shortest delay before a redial; 5. */
+  readonly backoffMinMs: number;
+  /** The longest delay before the first redial; 50. It doubles with each failure, up to `backoffMaxMs`; 2000. */
+  readonly backoffBaseMs: number;
+  readonly backoffMaxMs: number;
   /** The TCP connect timeout; 200. After timeouts, this limit and the next grow up to fourfold. */
   readonly dialTimeoutMs: number;
   /** For TLS and handshake, on both sides; 500. */
@@ -116,4 +122,10 @@ export function completeLimits(limits: Partial<TcpLimits>): TcpLimits {
 
 function require(holds: boolean, message: string): void {
   if (!holds) throw new TransportError("config", message, false);
+}
+
+/** The delay after `failures` consecutive failures, counted from 1: whole milliseconds, with full jitter above `backoffMinMs`. */
+export function redialDelayMs(failures: number, limits: TcpLimits, random: Random): number {
+  const ceilingMs = backoffMs(failures, { firstMs: limits.backoffBaseMs, maxMs: limits.backoffMaxMs });
+  return limits.backoffMinMs + random.below(Math.floor(ceilingMs - limits.backoffMinMs) + 1);
 }

@@ -4,7 +4,7 @@
  * watches the head. Its clients then also wait for the archive, in the store member's gate.
  */
 
-import { type CancelTimer, pause } from "@quorate/foundation";
+import { backoffMs, type CancelTimer, pause } from "@quorate/foundation";
 import type { ArchiveRole, LogAccess } from "@quorate/member";
 import { systemPrincipal } from "@quorate/store";
 import { ArchiveGate, type StoreMember } from "@quorate/store-member";
@@ -506,10 +506,11 @@ export class Archiver {
     let mustReadBack = this.isLastMember && member.life?.settings.isTemporary === true;
     await Promise.all([this.working, this.polling]);
     const { index } = this.mark();
+    const backoff = { firstMs: settings.tickMs / 5, maxMs: stopRetryMsMax };
     for (
       let failures = 0;
       !signal.aborted && member.isRunning;
-      await pause(host.clock, Math.min(stopRetryMsMax, (settings.tickMs / 5) * 2 ** failures), signal)
+      await pause(host.clock, backoffMs(failures + 1, backoff), signal)
     ) {
       const startMs = this.now();
       try {

@@ -2,7 +2,7 @@
  * Counts a member's failed attempts to use the bucket, spaces the retries, and logs what lasts.
  */
 
-import { errorMessage } from "@quorate/foundation";
+import { backoffMs, errorMessage } from "@quorate/foundation";
 import { MemberError } from "@quorate/member";
 import { hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
@@ -51,7 +51,8 @@ export class FailureLog {
     this.series ??= { sinceMs: startMs, count: 0, message, loggedAtMs: null };
     const { series } = this;
     series.message = message;
-    this.retryAtMs = nowMs + Math.min(tickMs * 2 ** series.count++, lagMs, leaseMs / 10 || lagMs);
+    const maxMs = Math.min(lagMs, leaseMs / 10 || lagMs);
+    this.retryAtMs = nowMs + backoffMs(++series.count, { firstMs: tickMs, maxMs });
     const isLasting = !hasCode(error, "unreachable") || nowMs - series.sinceMs >= lagMs;
     if (isLasting && nowMs - (series.loggedAtMs ?? Number.NEGATIVE_INFINITY) >= repeatLogMs) {
       series.loggedAtMs = nowMs;

@@ -6,7 +6,7 @@
  * ends at a promise that is awaited twice.
  */
 
-import { type Clock, pause } from "@quorate/foundation";
+import { backoffMs, type Clock, pause } from "@quorate/foundation";
 import { ShortLivedMap } from "../short-lived.ts";
 
 /** After this time a close reports what it waits for, and no longer waits for the callback that has called it. */
@@ -98,8 +98,8 @@ export class RunningWork {
     const [startMs, direct] = [this.clock.now(), this.isEmpty ? [] : ownCallers()];
     const others = new Map(this.callbacks.values().map((each) => [each.owner, each.kind]));
     // A callback may await the result later than it has called, or in a way that no trace shows.
-    for (let delayMs = 1; !this.isEmpty; delayMs = Math.min(checkEveryMsMax, 2 * delayMs)) {
-      await pause(this.clock, delayMs, settled.signal);
+    for (let checks = 1; !this.isEmpty; checks++) {
+      await pause(this.clock, backoffMs(checks, { firstMs: 1, maxMs: checkEveryMsMax }), settled.signal);
       if (settled.signal.aborted) break;
       const awaiting = ownCallers();
       if (awaiting.length === 0 && this.clock.now() - startMs >= patienceMs)

@@ -2,7 +2,7 @@
  * A task that runs on one replica at a time.
  */
 
-import { aborted, pause } from "@quorate/foundation";
+import { aborted, backoffMs, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
@@ -196,11 +196,8 @@ export class Singleton implements AsyncDisposable {
       const hasFailed = await this.serve(position, signal);
       if (!hasFailed || clock.now() - startMs > restartDelayMsMax) taskFailures = 0;
       if (!hasFailed) continue;
-      const { restartDelayMs } = this.settings;
-      const delayMs = Math.min(
-        Math.max(restartDelayMs, restartDelayMsMax),
-        restartDelayMs * 2 ** taskFailures++,
-      );
+      const firstMs = this.settings.restartDelayMs;
+      const delayMs = backoffMs(++taskFailures, { firstMs, maxMs: Math.max(firstMs, restartDelayMsMax) });
       await pause(waitClock(clock, 0), delayMs * (1 + random() / 4), signal);
     }
   }

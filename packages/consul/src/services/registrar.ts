@@ -5,7 +5,7 @@
  * Any other is floating. `identity.ts` decides which instance an ID means.
  */
 
-import { pause } from "@quorate/foundation";
+import { backoffMs, pause } from "@quorate/foundation";
 import {
   type Check,
   type Health,
@@ -55,7 +55,7 @@ export type RegistrarDeps = Pick<CatalogDeps, "clock" | "registry"> & {
 const warningsMax = 1000;
 /** In a CP namespace: how often a registration is placed again because its ID was taken meanwhile, and the first pause. */
 const retriesMax = 6;
-const retryMs = 20;
+const retryBackoff = { firstMs: 20, maxMs: 640 };
 
 /** Registers, changes and removes services, checks and nodes. */
 export class Registrar {
@@ -83,7 +83,7 @@ export class Registrar {
           (error.code === RpcCode.alreadyExists || error.code === RpcCode.aborted);
         if (!isTaken || retries === retriesMax) throw error;
         // The directory follows the store, and shows the other registration in a moment.
-        await pause(this.deps.clock, retryMs * 2 ** retries);
+        await pause(this.deps.clock, backoffMs(retries + 1, retryBackoff));
       }
     }
   }

@@ -5,7 +5,7 @@
  */
 
 import { ClientError, type Random, waitDeadlineClock } from "@quorate/client";
-import { type Clock, pause, timerMsMax } from "@quorate/foundation";
+import { backoffMs, type Clock, pause, timerMsMax } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
 import type { Chooser } from "./chooser.ts";
 import { wasNeverSent } from "./outcome.ts";
@@ -49,10 +49,7 @@ const triesMaxDefault = 3;
 const budgetShare = 0.2;
 /** … up to this limit, which serves infrequent callers. */
 const budgetMax = 10;
-/** Waits are drawn between nothing and a span that doubles: from here … */
-const firstWaitMs = 25;
-/** … to here. */
-const lastWaitMs = 250;
+const retryBackoff = { firstMs: 25, maxMs: 250, jitter: 1 };
 
 /** The result of an attempt: a value, or an error that is not the instance's fault. */
 type AttemptResult<T> = { readonly value: T } | { readonly thrown: unknown };
@@ -93,7 +90,7 @@ export class ServiceCaller {
           signal?.aborted !== true && tried.size > 0 && tries < triesMax && this.budget >= cost;
         if (isAllowed && (isIdempotent || wasNeverSent(error))) {
           this.budget -= cost;
-          const waitMs = random() * Math.min(lastWaitMs, firstWaitMs * 2 ** (tries - 1));
+          const waitMs = backoffMs(tries, retryBackoff, random);
           await pause(clock, waitMs, signal ?? new AbortController().signal);
           continue;
         }

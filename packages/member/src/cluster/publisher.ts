@@ -2,21 +2,19 @@
  * Publishes this member's name and client URLs when the roster's differ, and retries until that succeeds.
  */
 
-import { pause } from "@quorate/foundation";
+import { backoffMs, pause } from "@quorate/foundation";
 import { MemberError } from "@quorate/foundation/member-error";
 import type { Engine } from "../loop/engine.ts";
 
 /** What a member publishes about itself. Null leaves the client URLs unchanged. */
 export type Publication = { readonly name: string; readonly clientUrls: readonly string[] | null };
 
-const retryMsMin = 100;
-const retryMsMax = 1000;
+const retryBackoff = { firstMs: 100, maxMs: 1000 };
 
 /** Resolves when the roster has the published data, or the member has stopped. */
 export async function publish(engine: Engine, publication: Publication): Promise<void> {
-  let retryMs = retryMsMin;
   let reported = "";
-  while (engine.isRunning) {
+  for (let attempt = 1; engine.isRunning; attempt++) {
     try {
       if (await publishOnce(engine, publication)) return;
     } catch (error) {
@@ -26,8 +24,7 @@ export async function publish(engine: Engine, publication: Publication): Promise
         engine.emit({ kind: "membership", step: "publish", message: error.message });
       }
     }
-    await pause(engine.clock, retryMs);
-    retryMs = Math.min(2 * retryMs, retryMsMax);
+    await pause(engine.clock, backoffMs(attempt, retryBackoff));
   }
 }
 

@@ -5,6 +5,7 @@
  * other follower.
  */
 
+import { backoffMs } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { LoopContext } from "./context.ts";
 
@@ -68,9 +69,10 @@ export class SnapshotRetries {
       return isDelivered ? "delivered" : "interrupted";
     }
     const costMs = offset === 0 ? 0 : passMs;
-    const doubledMs = (delayMsMin + costMs) * 2 ** (attempts.failures - promptRetriesMax - 1);
-    const longestMs = delayMsMax + Math.min(addedMsMax, delayPerPass * costMs);
-    attempts.reportAtMs = loop.clock.now() + Math.min(doubledMs, longestMs);
+    const firstMs = delayMsMin + costMs;
+    const maxMs = delayMsMax + Math.min(addedMsMax, delayPerPass * costMs);
+    attempts.reportAtMs =
+      loop.clock.now() + backoffMs(attempts.failures - promptRetriesMax, { firstMs, maxMs });
     return offset === 0 ? "refused" : "failing";
   }
 

@@ -2,6 +2,7 @@
  * One repair: reassembles the log, finds a state that it continues from, and replaces the damaged files. The README has the protocol.
  */
 
+import { backoffMs } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import { type NodeId, none } from "@quorate/raft";
 import {
@@ -53,8 +54,7 @@ const roundMs = 100;
 const roundMsMax = 1000;
 /** How long links may take to come up, before the lack of a peer is acted on or reported. */
 const graceMs = 2000;
-const reconstructAgainMs = 1000;
-const reconstructAgainMsMax = 60_000;
+const reconstructBackoff = { firstMs: 1000, maxMs: 60_000 };
 
 export class Repair {
   private readonly deps: RepairDeps;
@@ -66,7 +66,7 @@ export class Repair {
   private adopted: LogChain | null = null;
   private state: StatePlace | null;
   private isReconstructed = false;
-  private attempts = { peers: "", atMs: 0, pauseMs: reconstructAgainMs };
+  private attempts = { peers: "", atMs: 0, count: 0 };
   private fetchedEntries = 0;
   private readonly kept: string[] = [];
 
@@ -278,8 +278,7 @@ export class Repair {
     if (reconstructor === null || this.isReconstructed || chain === undefined || helpers.length === 0)
       return false;
     const situation = `${helpers.join()} ${chain.start}`;
-    if (situation !== this.attempts.peers)
-      this.attempts = { peers: situation, atMs: 0, pauseMs: reconstructAgainMs };
+    if (situation !== this.attempts.peers) this.attempts = { peers: situation, atMs: 0, count: 0 };
     if (clock.now() < this.attempts.atMs) return false;
     this.isReconstructed = await reconstructor.reconstruct({
       peers: helpers,
@@ -288,12 +287,7 @@ export class Repair {
       last: chain.last.index,
       signal,
     });
-    const { pauseMs } = this.attempts;
-    this.attempts = {
-      peers: situation,
-      atMs: clock.now() + pauseMs,
-      pauseMs: Math.min(reconstructAgainMsMax, 2 * pauseMs),
-    };
+    this.attempts.atMs = clock.now() + backoffMs(++this.attempts.count, reconstructBackoff);
     if (!this.isReconstructed) return false;
     await peers.closeReconstructor();
     this.kept.push(...((await machine?.replace?.(number, "reconstructed")) ?? []));

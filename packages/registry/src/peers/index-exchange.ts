@@ -6,6 +6,7 @@
  */
 
 import type { Clock } from "@quorate/foundation";
+import { backoffMs } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { IndexTable } from "../index-table.ts";
 import type { RegistryLinks } from "../seams.ts";
@@ -24,9 +25,7 @@ export type IndexExchangeDeps = {
  * it again, and watchers would wake twice.
  */
 const holdBackMs = 200;
-/** The wait after a failed request doubles up to the maximum. */
-const retryMsMin = 200;
-const retryMsMax = 5000;
+const retryBackoff = { firstMs: 200, maxMs: 5000 };
 
 /** What a peer has not been sent yet. */
 class Outbox {
@@ -37,7 +36,7 @@ class Outbox {
   /** The peer has been asked for its table. */
   hasAsked = false;
   isSending = false;
-  retryMs = retryMsMin;
+  failures = 0;
   retryAtMs = Number.NEGATIVE_INFINITY;
 }
 
@@ -118,13 +117,12 @@ export class IndexExchange {
         await this.request(peer, outbox, topics.slice(at, at + topicsPerMessageMax));
         at += topicsPerMessageMax;
       } while (at < topics.length && !this.isStopped);
-      outbox.retryMs = retryMsMin;
+      outbox.failures = 0;
     } catch {
       outbox.needsTable = true;
       outbox.topics.clear();
       outbox.floor = 1;
-      outbox.retryAtMs = clock.now() + outbox.retryMs;
-      outbox.retryMs = Math.min(retryMsMax, outbox.retryMs * 2);
+      outbox.retryAtMs = clock.now() + backoffMs(++outbox.failures, retryBackoff);
     }
     outbox.isSending = false;
   }

@@ -5,10 +5,10 @@
 import { varintBytesMax } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import type { Message, NodeId } from "@quorate/raft";
-import { backoffMs } from "../connections/back-off.ts";
 import type { Connection } from "../connections/connection.ts";
 import { type DialOutcome, dial } from "../connections/dial.ts";
 import type { Environment } from "../connections/environment.ts";
+import { redialDelayMs } from "../limits.ts";
 import {
   type SnapshotReader,
   type SnapshotSource,
@@ -129,7 +129,7 @@ export class SnapshotSender {
       if (result !== null) return result.ok ? null : `the peer could not store the snapshot: ${result.text}`;
       failures = this.progressed ? 1 : failures + 1;
       if (failures >= limits.snapshotAttemptsMax) return `gave up after ${failures} connections: ${lost}`;
-      await this.pause(backoffMs(failures - 1, limits, random));
+      await this.pause(redialDelayMs(failures, limits, random));
     }
     return "cancelled";
   }

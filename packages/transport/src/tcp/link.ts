@@ -5,12 +5,12 @@
 import type { CancelTimer } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import { parseAddress } from "../address.ts";
-import { backoffMs } from "../connections/back-off.ts";
 import type { Connection } from "../connections/connection.ts";
 import { type CancelDial, type DialOutcome, dial } from "../connections/dial.ts";
 import type { Environment } from "../connections/environment.ts";
 import { lookUpHost } from "../connections/host-lookup.ts";
 import type { DisconnectCause } from "../event.ts";
+import { redialDelayMs } from "../limits.ts";
 import type { Unit } from "../wire/frame.ts";
 import { Lane, laneName } from "../wire/lane.ts";
 import { LaneWriter, type LaneWriterHandlers, type Outgoing } from "./lane-writer.ts";
@@ -192,8 +192,8 @@ export class Link {
 
   private wait(longest: boolean, onDelay: (retryMs: number) => void): void {
     const { clock, limits, random } = this.environment;
-    const retryMs = longest ? limits.backoffMaxMs : backoffMs(this.failures, limits, random);
     this.failures++;
+    const retryMs = longest ? limits.backoffMaxMs : redialDelayMs(this.failures, limits, random);
     this.cancelTimer = clock.setTimer(() => this.dial(), retryMs);
     if (this.active === null) {
       this.state = "waiting";

@@ -3,6 +3,7 @@
  * store accepts one result.
  */
 
+import { backoffMs } from "@quorate/foundation";
 import {
   type ActiveRun,
   type Backlog,
@@ -108,8 +109,7 @@ const firstRunMsMax = 600_000;
 const handOverMsMax = 5_000;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
-const retryDelayMsMin = 1_000;
-const retryDelayMsMax = 60_000;
+const retryBackoff = { firstMs: 1_000, maxMs: 60_000 };
 
 /** The record of a schedule that has missed nothing up to `cursor`. */
 export function newState({ cron, timezone, slots }: ScheduleRules, cursor: number): ScheduleState {
@@ -394,8 +394,7 @@ function endRun(
   const from = busy && startedAt - busy.until <= handOverMsMax ? busy.from : startedAt;
   const isUndone = outcome.status !== "succeeded" && run.isCanceled !== true;
   if (isUndone && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
-    const delayMs =
-      outcome.status === "lost" ? 0 : Math.min(retryDelayMsMax, retryDelayMsMin * 2 ** (attempt - 1));
+    const delayMs = outcome.status === "lost" ? 0 : backoffMs(attempt, retryBackoff);
     // Zero, not this replica's time, which may be ahead of the others'.
     return {
       ...recorded,

@@ -3,6 +3,7 @@
  */
 
 import type { KeyValue } from "@quorate/client";
+import { backoffMs } from "@quorate/foundation";
 import type { Round } from "../../run/round.ts";
 import { Holders } from "./holders.ts";
 
@@ -49,8 +50,8 @@ export class Contention {
   ): Promise<void> {
     const { round } = this;
     const endMs = round.nowMs + patienceMs;
-    for (let delayMs = 20; ; delayMs = Math.min(1000, delayMs * 2)) {
-      await round.sleep(delayMs);
+    for (let polls = 1; ; polls++) {
+      await round.sleep(backoffMs(polls, { firstMs: 20, maxMs: 1000 }));
       const problem = await findProblem();
       if (problem === null) return;
       if (round.nowMs > endMs) return round.fail(invariant, `after ${patienceMs / 1000} s, ${problem}`);

@@ -4,6 +4,7 @@
 
 import { inspect, isDeepStrictEqual } from "node:util";
 import { ClientError, type ClientErrorCode } from "@quorate/client";
+import { backoffMs } from "@quorate/foundation";
 import type { Round } from "../../run/round.ts";
 
 /** Covers a takeover, twice a TTL, the verification of a protected instance, and an exchange of digests. */
@@ -22,7 +23,7 @@ export async function eventually(
   limitMs = convergenceMs,
 ): Promise<boolean> {
   const endMs = round.nowMs + limitMs;
-  for (let waitMs = 10; ; waitMs = Math.min(2 * waitMs, 300)) {
+  for (let polls = 1; ; polls++) {
     const isLast = round.nowMs >= endMs;
     const problem = await find();
     if (problem === null) return true;
@@ -30,7 +31,7 @@ export async function eventually(
       round.fail(problem.invariant, `after ${limitMs} ms, ${problem.text}`);
       return false;
     }
-    await round.sleep(waitMs);
+    await round.sleep(backoffMs(polls, { firstMs: 10, maxMs: 300 }));
   }
 }
 
