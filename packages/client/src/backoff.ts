@@ -8,6 +8,6 @@ import { backoffMs } from "@quorate/foundation";
 export type Random = () => number;
 
 /** The delay in milliseconds after `failures` consecutive failures, counted from 1. */
-export function backOffMs(failures: number, random: Random): number {
+export function retryDelayMs(failures: number, random: Random): number {
   return backoffMs(failures, { firstMs: 50, maxMs: 2_000, jitter: 0.5 }, random);
 }

@@ -6,7 +6,7 @@ export { type CommandContext, defineMachine, type Machine } from "@quorate/machi
 export type { Auth } from "./administration/auth.ts";
 export type { Cluster } from "./administration/cluster.ts";
 export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
-export { backOffMs, type Random } from "./backoff.ts";
+export { type Random, retryDelayMs } from "./backoff.ts";
 export type { CallOptions } from "./calls/caller.ts";
 export type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./calls/connection.ts";
 export { statusError } from "./calls/status.ts";

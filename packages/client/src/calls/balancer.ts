@@ -2,7 +2,7 @@
  * Endpoint selection: keeps one endpoint while it works, and fails over to one that is not known to be unhealthy.
  */
 
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
 import type { Settings } from "../settings.ts";
 import type { Endpoint } from "./endpoint.ts";
@@ -72,7 +72,7 @@ export class Balancer {
     if (error.endpoint !== null) this.lastFailure = error;
     endpoint.failures += 1;
     endpoint.suspectUntilMs =
-      this.settings.clock.now() + suspectMsMin + backOffMs(endpoint.failures, this.settings.random);
+      this.settings.clock.now() + suspectMsMin + retryDelayMs(endpoint.failures, this.settings.random);
     if (endpoint.failures > 1) return;
     this.settings.emit({ type: "endpoint-failed", endpoint: endpoint.url, error });
   }

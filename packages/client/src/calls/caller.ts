@@ -17,7 +17,7 @@ import {
 } from "@quorate/etcd-api";
 import { Deadline, deadlineClock, pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitDeadline } from "../fake-timers.ts";
 import type { Settings } from "../settings.ts";
@@ -613,7 +613,7 @@ export class Caller {
     plan: Plan,
   ): Promise<void> {
     const endpoints = plan.pinned === null ? this.balancer.endpoints.length : 1;
-    const waitMs = failures % endpoints === 0 ? backOffMs(failures / endpoints, this.settings.random) : 0;
+    const waitMs = failures % endpoints === 0 ? retryDelayMs(failures / endpoints, this.settings.random) : 0;
     if (this.leftMs(plan) <= waitMs) throw error;
     if (waitMs === 0) return;
     tried.clear();

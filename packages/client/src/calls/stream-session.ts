@@ -7,7 +7,7 @@
 
 import { type Method, maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { pause, setDeadline } from "@quorate/foundation";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import type { Caller } from "./caller.ts";
 import type { Endpoint } from "./endpoint.ts";
@@ -76,7 +76,7 @@ export class StreamSession<Request extends object, Response extends object> {
   private async run(): Promise<void> {
     const { clock, random } = this.caller.settings;
     for (let failures = 0; !this.ended.aborted; ) {
-      if (failures > 0) await pause(clock, backOffMs(failures, random), this.ended);
+      if (failures > 0) await pause(clock, retryDelayMs(failures, random), this.ended);
       const servedMs = await this.round();
       failures = servedMs >= steadyMs ? 0 : failures + 1;
     }

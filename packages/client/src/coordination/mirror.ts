@@ -10,7 +10,7 @@
 
 import { type Deadline, pause, setDeadline, withDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { withinText } from "../calls/call-failure.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
@@ -234,7 +234,7 @@ export class Mirror {
         const error = toClientError(cause);
         if (error.code !== "compacted") this.fail(error);
         if (error === this.tooLarge) await this.awaitRetry();
-        else await pause(clock, backOffMs(++failures, random), this.signal);
+        else await pause(clock, retryDelayMs(++failures, random), this.signal);
       }
     }
   }

@@ -4,7 +4,7 @@
 
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { ClientError, problemOf, toClientError } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
 import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../keys/expiring-lease.ts";
@@ -365,7 +365,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
         );
       current = result.results[0];
       if (conflicts === 0) continue;
-      await pause(clock, backOffMs(1, random) * random(), caller.lifetime);
+      await pause(clock, retryDelayMs(1, random) * random(), caller.lifetime);
       current = await get(caller, storeKey, {});
     }
   }

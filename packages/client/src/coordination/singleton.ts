@@ -5,7 +5,7 @@
 import { aborted, backoffMs, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { waitClock } from "../fake-timers.ts";
@@ -143,7 +143,7 @@ export class Singleton implements AsyncDisposable {
         ended.signal.throwIfAborted();
         const holder = this.ownRole() ?? (await this.readHolder(ended.signal));
         if (holder !== null) return holder;
-        await pause(clock, backOffMs(attempts, random), ended.signal);
+        await pause(clock, retryDelayMs(attempts, random), ended.signal);
       }
     } catch (cause) {
       throw explain(ended.signal.aborted ? ended.signal.reason : cause, this.subject);
@@ -219,7 +219,7 @@ export class Singleton implements AsyncDisposable {
           reported = error.code;
           this.report(error);
         }
-        await pause(coordinator.clock, backOffMs(failures, coordinator.random), signal);
+        await pause(coordinator.clock, retryDelayMs(failures, coordinator.random), signal);
       }
     }
     return null;

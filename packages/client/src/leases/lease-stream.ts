@@ -5,7 +5,7 @@
 
 import { LeaseKeepAliveRequest, type LeaseKeepAliveResponse, leaseService } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { type Caller, callMetadata } from "../calls/caller.ts";
 import type { OpenStream } from "../calls/connection.ts";
 import type { Endpoint } from "../calls/endpoint.ts";
@@ -107,7 +107,8 @@ export class LeaseStream {
   private async tryToConnect(): Promise<void> {
     const { balancer, lifetime, settings } = this.caller;
     while (this.isWanted()) {
-      if (this.failures > 0) await pause(settings.clock, backOffMs(this.failures, settings.random), lifetime);
+      if (this.failures > 0)
+        await pause(settings.clock, retryDelayMs(this.failures, settings.random), lifetime);
       if (!this.isWanted()) return;
       const endpoint = balancer.pick();
       try {

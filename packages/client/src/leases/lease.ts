@@ -10,7 +10,7 @@ import {
 } from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
 import { checkOptions } from "../arguments.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
@@ -425,7 +425,7 @@ export class LeaseHub {
     const { clock, random, emit } = this.caller.settings;
     const ended = AbortSignal.any([signal, this.caller.lifetime]);
     for (let failures = 0; !ended.aborted; failures += 1) {
-      if (failures > 0) await pause(clock, backOffMs(failures, random), ended);
+      if (failures > 0) await pause(clock, retryDelayMs(failures, random), ended);
       if (ended.aborted) return;
       let next: Lease;
       try {

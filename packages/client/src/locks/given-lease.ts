@@ -7,7 +7,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { op } from "../keys/operation.ts";
 import { keyId } from "../keys/selection.ts";
@@ -72,7 +72,7 @@ async function removeLateKey(
   const { clock, random } = caller.settings;
   const signal = AbortSignal.any([lease.signal, caller.lifetime]);
   for (let attempts = 1; (polls.get(id) ?? 0) < pollsMax; attempts++) {
-    await pause(clock, backOffMs(attempts, random), signal);
+    await pause(clock, retryDelayMs(attempts, random), signal);
     if (signal.aborted) break;
     try {
       await deleteUnusedKey(caller, lease, key, isUsed);

@@ -5,7 +5,7 @@
 import { joinBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
@@ -289,7 +289,7 @@ export class QueueKey {
     const expiryMs = settings.clock.now() + this.lease.ttlSeconds * 1_000;
     this.completion = this.keyLease.abandon(this);
     for (let failures = 1; this.completion !== null; failures++) {
-      await pause(settings.clock, backOffMs(failures, settings.random), lifetime);
+      await pause(settings.clock, retryDelayMs(failures, settings.random), lifetime);
       if (lifetime.aborted) return;
       try {
         await this.complete();

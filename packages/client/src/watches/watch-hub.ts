@@ -4,7 +4,7 @@
 
 import { kvService, RangeRequest, type WatchResponse } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { backOffMs } from "../backoff.ts";
+import { retryDelayMs } from "../backoff.ts";
 import { type Caller, callMetadata } from "../calls/caller.ts";
 import type { Endpoint } from "../calls/endpoint.ts";
 import { statusError } from "../calls/status.ts";
@@ -147,7 +147,8 @@ export class WatchHub {
   private async tryToConnect(): Promise<void> {
     const { balancer, lifetime, settings } = this.caller;
     while (this.isWanted()) {
-      if (this.failures > 0) await pause(settings.clock, backOffMs(this.failures, settings.random), lifetime);
+      if (this.failures > 0)
+        await pause(settings.clock, retryDelayMs(this.failures, settings.random), lifetime);
       if (!this.isWanted()) return;
       const endpoint = balancer.pick();
       try {

@@ -5,7 +5,7 @@
  * possible with a higher fence, indefinitely. `onLost` runs between the two so that exclusive work can stop.
  */
 
-import { asUnknown, backOffMs, ClientError, compare, type Hold } from "@quorate/client";
+import { asUnknown, ClientError, compare, type Hold, retryDelayMs } from "@quorate/client";
 import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
 import { abortAtExit } from "@quorate/client/process-exit";
 import {
@@ -280,7 +280,7 @@ export class Registration implements AsyncDisposable {
         if (!(error instanceof ClientError)) throw error;
         wasUnknown ||= error.outcome === "unknown";
         const isWorthIt = error.isTransient || error.code === "timeout";
-        const waitMs = backOffMs(failures, this.context.random);
+        const waitMs = retryDelayMs(failures, this.context.random);
         if (!isWorthIt || waitMs > deadline.leftMs()) throw wasUnknown ? asUnknown(error) : error;
         await pause(this.context.clock, waitMs, this.ending.signal);
       }
@@ -444,7 +444,7 @@ export class Registration implements AsyncDisposable {
         this.refusal = error.message;
         // A permanent rejection will not change a moment later.
         const waitMs = error.isTransient ? 0 : (this.ttlMs / 6) * (1 + random());
-        await pause(clock, Math.max(waitMs, backOffMs(failures, random)), this.ending.signal);
+        await pause(clock, Math.max(waitMs, retryDelayMs(failures, random)), this.ending.signal);
       }
     }
     return null;

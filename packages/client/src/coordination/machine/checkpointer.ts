@@ -8,7 +8,7 @@
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import { messageOf } from "@quorate/machine";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { type ClientError, isUnreachable, toClientError } from "../../client-error.ts";
 import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
@@ -110,7 +110,7 @@ export class Checkpointer {
         reported = error.code;
         failures++;
       }
-      if (failures > 0) await pause(clock, backOffMs(failures, random), context.serving);
+      if (failures > 0) await pause(clock, retryDelayMs(failures, random), context.serving);
     }
   }
 
@@ -257,7 +257,7 @@ export class Checkpointer {
           .commit({ signal: lease.signal, repeatable: true });
         return;
       } catch {
-        await pause(clock, backOffMs(failures, random), lease.signal);
+        await pause(clock, retryDelayMs(failures, random), lease.signal);
       }
     }
   }

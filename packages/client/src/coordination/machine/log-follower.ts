@@ -8,7 +8,7 @@
 import { pause } from "@quorate/foundation";
 import { type AppliedBatch, type Batch, MachineRunner } from "@quorate/machine";
 import { onAbort } from "../../abort.ts";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { type ClientError, toClientError } from "../../client-error.ts";
 import { KeyValue } from "../../keys/key-value.ts";
 import { rangeCall } from "../../keys/kv.ts";
@@ -105,7 +105,7 @@ export class LogFollower {
       } catch (error) {
         serving.throwIfAborted();
         if (!mayPass(toClientError(error))) throw error;
-        await pause(coordinator.clock, backOffMs(failures, coordinator.random), serving);
+        await pause(coordinator.clock, retryDelayMs(failures, coordinator.random), serving);
       }
     }
   }
@@ -176,7 +176,7 @@ export class LogFollower {
       }
       watch?.close();
       this.restart();
-      if (failures > 0) await pause(clock, backOffMs(failures, random), serving);
+      if (failures > 0) await pause(clock, retryDelayMs(failures, random), serving);
     }
   }
 

@@ -15,7 +15,7 @@ import {
   outcomeLifetimeMs,
 } from "@quorate/machine";
 import { onAbort } from "../../abort.ts";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { withinText } from "../../calls/call-failure.ts";
 import type { InnerOptions } from "../../calls/caller.ts";
 import { canceledError } from "../../calls/endpoint.ts";
@@ -184,7 +184,7 @@ export class Proposer {
         const error = toClientError(cause);
         const affected = this.sent?.calls ?? this.calls;
         this.withdrawUnwritten();
-        if (mayPass(error)) await pause(clock, backOffMs(++failures, random), context.serving);
+        if (mayPass(error)) await pause(clock, retryDelayMs(++failures, random), context.serving);
         else this.fail(affected, error);
       }
     }

@@ -6,7 +6,7 @@ import { pause } from "@quorate/foundation";
 import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
 import { versionsOf } from "@quorate/machine/define";
 import { onAbort } from "../../abort.ts";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { type ClientError, toClientError } from "../../client-error.ts";
 import { put, remove } from "../../keys/kv.ts";
 import { type Lease, releaseTimeoutMs } from "../../leases/lease.ts";
@@ -141,7 +141,7 @@ export class RunningReplicas {
       this.lease = null;
       this.context.notify();
       await use?.end();
-      await pause(clock, backOffMs(failures + 1, random), lifetime);
+      await pause(clock, retryDelayMs(failures + 1, random), lifetime);
     }
   }
 

@@ -7,7 +7,7 @@
 
 import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, checkText } from "../../arguments.ts";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../fake-timers.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
@@ -182,7 +182,7 @@ export class ScheduleHandler implements AsyncDisposable {
         if (error.code === "lease-not-found" || error.code === "lease-lost") listing.abandon(candidate);
         else if (error.code !== reported) coordinator.report(subject, error, this.settings.onError);
         reported = error.code;
-        await this.wakeups.until(() => false, backOffMs(++failures, coordinator.random));
+        await this.wakeups.until(() => false, retryDelayMs(++failures, coordinator.random));
       }
     }
   }

@@ -4,7 +4,7 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import type { InnerOptions } from "../../calls/caller.ts";
 import { asUnknown, ClientError, toClientError } from "../../client-error.ts";
 import { range } from "../../keys/kv.ts";
@@ -195,7 +195,7 @@ export class ScheduleRecord {
   private async changeWithin<Result>(deadline: Deadline, attempt: Attempt<Result>): Promise<Result> {
     const { coordinator, signal = coordinator.caller.lifetime } = this.deps;
     for (let conflicts = 0; deadline.leftMs() > 0; conflicts++) {
-      if (conflicts > 1) await pause(coordinator.clock, backOffMs(1, coordinator.random), signal);
+      if (conflicts > 1) await pause(coordinator.clock, retryDelayMs(1, coordinator.random), signal);
       const outcome = await attempt(await this.find());
       if (outcome !== null) return outcome.result;
     }

@@ -8,7 +8,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { onAbort } from "../../abort.ts";
-import { backOffMs } from "../../backoff.ts";
+import { retryDelayMs } from "../../backoff.ts";
 import { within } from "../../calls/within.ts";
 import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../fake-timers.ts";
@@ -272,7 +272,7 @@ export class ScheduleRunner {
         if (error.code === "invalid" && this.claims?.hasUnseen !== true) this.endTurn();
         if (this.isDrained) return;
         const { stopping } = this;
-        await this.until(() => this.stopping !== stopping, backOffMs(++failures, coordinator.random));
+        await this.until(() => this.stopping !== stopping, retryDelayMs(++failures, coordinator.random));
       }
     }
   }
