@@ -2,8 +2,9 @@
  * When a member needs credentials for its peer port, and what counts as credentials.
  */
 
+import { isLoopbackAddress } from "@quorate/foundation/loopback";
 import { definiteError } from "@quorate/foundation/member-error";
-import { isLoopbackAddress, type TlsOptions } from "@quorate/transport";
+import { type TlsOptions } from "@quorate/transport";
 import { peerSpecs } from "./assemble.ts";
 import { namesToJoin } from "./discovery/settings.ts";
 import type { NodeSettings } from "./node-settings.ts";

@@ -50,18 +50,6 @@ export function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether a host is this machine for itself only. @internal */
-export function isLoopback(host: string): boolean {
-  // A text such as 127.0.0.256 is a name, which a name server may resolve to anything.
-  return /^(?:localhost|127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}|::1|\[::1\])$/i.test(host);
-}
-
-/** {@link isLoopback} for `host` or `host:port`. @internal */
-export function isLoopbackAddress(address: string): boolean {
-  const match = pattern.exec(address);
-  return isLoopback(match?.[1] ?? match?.[2] ?? address);
-}
-
 /** Whether a host stands for all interfaces. @internal */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";

@@ -8,8 +8,6 @@ export {
   formatAddress,
   isAddress,
   isAnyPort,
-  isLoopback,
-  isLoopbackAddress,
   isWildcard,
   parseAddress,
   parseListenAddress,

@@ -6,7 +6,8 @@ import { createSocket } from "node:dgram";
 import { lookup, Resolver, resolveSrv } from "node:dns/promises";
 import { isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
-import { formatAddress, isAddress, isLoopback, parseAddress } from "./address.ts";
+import { isLoopback } from "@quorate/foundation/loopback";
+import { formatAddress, isAddress, parseAddress } from "./address.ts";
 import { TransportError } from "./transport-error.ts";
 
 /**

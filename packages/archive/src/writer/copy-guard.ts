@@ -3,9 +3,10 @@
  * differ. Until then, only the addresses tell a copy from the original.
  */
 
+import { isLoopback } from "@quorate/foundation/loopback";
 import type { Member } from "@quorate/member";
 import { findPredecessors } from "@quorate/store-member/node";
-import { isLoopback, parseAddress } from "@quorate/transport";
+import { parseAddress } from "@quorate/transport";
 import { ArchiveError } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import { clusterIdIn } from "../format/head.ts";

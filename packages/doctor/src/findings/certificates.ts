@@ -3,6 +3,7 @@
  * can be at fault, and a listener knows the other party only by its address, so the rule combines the reports of both.
  */
 
+import { looksLikeLoopback } from "@quorate/foundation/loopback";
 import type { LogEvent } from "../event.ts";
 import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
@@ -86,7 +87,7 @@ function membersByHost(history: History): ReadonlyMap<string, string> {
   for (const { peer, detail } of history.of("member-added")) {
     for (const [url] of detail.matchAll(/https?:\/\/[^\s",]+/g)) {
       const host = hostOf(url);
-      if (!isLoopback(host)) hosts.set(host, (hosts.get(host) ?? peer) === peer ? peer : "");
+      if (!looksLikeLoopback(host)) hosts.set(host, (hosts.get(host) ?? peer) === peer ? peer : "");
     }
   }
   return hosts;
@@ -124,7 +125,9 @@ function failureOf(event: LogEvent, hosts: ReadonlyMap<string, string>): readonl
 function withGatewayReasons(failures: readonly Failure[]): readonly Failure[] {
   const reasons = new Map(
     failures
-      .filter(({ kind, address }) => isLoopback(address) && (kind === "key-usage" || kind === "unknown-ca"))
+      .filter(
+        ({ kind, address }) => looksLikeLoopback(address) && (kind === "key-usage" || kind === "unknown-ca"),
+      )
       .map((failure) => [failure.event.member, failure]),
   );
   return failures.map((failure) => {
@@ -276,7 +279,7 @@ function ownerFinding(history: History, failures: readonly Failure[]): LogFindin
       : []),
     ...(kind === "key-usage" &&
     listener !== "peer" &&
-    addresses.some(isLoopback) &&
+    addresses.some(looksLikeLoopback) &&
     history.product === "etcd"
       ? ["etcd's gateway connects to its own member with --cert-file, which therefore needs clientAuth too"]
       : []),
@@ -406,10 +409,6 @@ function isKubeadm(history: History): boolean {
     history.product === "etcd" &&
     history.of("started", "tls", "failed").some(({ text }) => text.includes("/etc/kubernetes/pki/"))
   );
-}
-
-function isLoopback(address: string): boolean {
-  return address.startsWith("127.") || address === "::1";
 }
 
 function namesOf(failures: readonly Failure[], nameOf: (failure: Failure) => string): readonly string[] {

@@ -4,10 +4,11 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { looksLikeLoopback } from "@quorate/foundation/loopback";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
-import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
+import { isAddress, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
 import { chooseCluster, type FoundMember } from "../discovery/affiliation.ts";
@@ -599,7 +600,7 @@ export class Newcomer {
 
   private describeWait({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {
     const isLocal = (address: string): boolean =>
-      !isAddress(address) || isLoopback(parseAddress(address).host);
+      !isAddress(address) || looksLikeLoopback(parseAddress(address).host);
     const isHidden =
       this.deps.self.addresses.every(isLocal) && !failures.every(({ address }) => isLocal(address));
     const missing = `${isHidden ? `; other machines cannot reach this node, which listens on a loopback address without ${settingName("--peer-secret-file")}` : ""}${describeFailures(failures)}`;

@@ -2,6 +2,7 @@
  * What a self-forming member needs from its host before it starts: its ID, its address, and a way to find the others.
  */
 
+import { isLoopback } from "@quorate/foundation/loopback";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity } from "@quorate/storage";
@@ -10,7 +11,6 @@ import {
   Inquirer,
   type InquiryResponse,
   isAddress,
-  isLoopback,
   isWildcard,
   parseListenAddress,
   resolveName,

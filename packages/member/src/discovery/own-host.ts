@@ -3,8 +3,9 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { isLoopback } from "@quorate/foundation/loopback";
 import { none } from "@quorate/raft";
-import { findOwnHost, isLoopback, makeNodeClock, parseAddress } from "@quorate/transport";
+import { findOwnHost, makeNodeClock, parseAddress } from "@quorate/transport";
 import type { Host } from "../host.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Member } from "../member.ts";

@@ -8,6 +8,7 @@
 
 import { once } from "node:events";
 import type { RegistryCheck } from "@quorate/etcd-api";
+import { isLoopback } from "@quorate/foundation/loopback";
 import type { Probe } from "@quorate/registry";
 import type { CheckResult } from "@quorate/server/prober";
 import { checkInteger, type OperationOptions } from "../operation.ts";
@@ -165,10 +166,9 @@ function isRepeatable(
   url: URL,
   { address, port }: ShownInstance["registration"],
 ): boolean {
+  const host = url.hostname.replace(/^\[|\]$/g, "");
   const isLocalPort =
-    /^(?:localhost|127\.[\d.]+|0\.0\.0\.0)$/.test(url.hostname) &&
-    url.hostname !== address &&
-    Number(url.port || port) !== port;
+    (isLoopback(host) || host === "0.0.0.0") && host !== address && Number(url.port || port) !== port;
   return (
     /^(?:GET|HEAD|)$/i.test(method) &&
     !headers.some(({ key }) => key.toLowerCase() === "host") &&

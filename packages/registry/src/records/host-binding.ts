@@ -48,7 +48,7 @@ export function routableAddressOf({
   return attributes["addressOf"] === "node" || isLocalhost(address) ? null : address;
 }
 
-/** Whether a name or address means another machine on every host. The rest of 127.0.0.0/8 is taken for distinct hosts. */
+/** Whether a name or address means "this machine" on every host. Narrower than loopback: the rest of 127.0.0.0/8 counts as distinct hosts. */
 export function isLocalhost(address: string): boolean {
   return /^(localhost|\[?((::ffff:)?127\.0\.0\.1|::1)\]?)$/i.test(address);
 }

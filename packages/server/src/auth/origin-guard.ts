@@ -9,6 +9,7 @@
 
 import { isIP } from "node:net";
 import { hostname } from "node:os";
+import { isLoopback } from "@quorate/foundation/loopback";
 import type { HttpRequest, HttpResponse } from "@quorate/rpc";
 import type { BaseSettings } from "../settings.ts";
 
@@ -124,10 +125,6 @@ function isFromBrowser(headers: Headers): boolean {
 function hasBrowserAgent(headers: Headers): boolean {
   const agent = String(headers["user-agent"] ?? "");
   return agent.startsWith("Mozilla/") && !agent.includes("PowerShell/");
-}
-
-function isLoopback(address: string): boolean {
-  return address === "::1" || /^(?:::ffff:)?127\./.test(address);
 }
 
 /** Normalizes an origin copied from an address bar: no trailing slash, capital letters or default port. */

@@ -4,8 +4,9 @@
 
 import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
+import { isLoopback } from "@quorate/foundation/loopback";
 import type { NodeId } from "@quorate/raft";
-import { formatAddress, isLoopback, parseAddress } from "../address.ts";
+import { formatAddress, parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import { isHandshakeIgnored } from "../certificates/shared-secret.ts";
 import type { DisconnectCause } from "../event.ts";

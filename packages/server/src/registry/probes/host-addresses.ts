@@ -4,6 +4,7 @@
  */
 
 import { networkInterfaces } from "node:os";
+import { isLoopback } from "@quorate/foundation/loopback";
 import type { MemberClock, MemberInfo } from "@quorate/member";
 import { isLocalhost } from "@quorate/registry";
 import { canonicalAddress } from "./address-policy.ts";
@@ -52,7 +53,7 @@ export class HostAddresses {
       ...this.seams.interfaceAddresses(),
       ...addresses.map((address) => address.replace(/:\d+$/, "")),
       // Any other client URL that no interface has may be a load balancer's.
-      ...clientUrls.map((url) => URL.parse(url)?.hostname ?? "").filter((host) => host.startsWith("127.")),
+      ...clientUrls.map((url) => URL.parse(url)?.hostname ?? "").filter(isLoopback),
     ];
     this.known = new Set(hosts.map(canonicalAddress));
     this.known.delete(null);

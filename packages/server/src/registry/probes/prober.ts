@@ -3,6 +3,7 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
+import { isLoopback } from "@quorate/foundation/loopback";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { MemberClock } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
@@ -165,7 +166,7 @@ function refusalOf(
   }
   // An instance that advertises a loopback address is of use only where all members share one machine.
   const { address = "" } = instance;
-  const isSameMachine = !isBound && (isLocalhost(address) || /^127(\.\d+){3}$/.test(address));
+  const isSameMachine = !isBound && isLoopback(address);
   if (isSameMachine || !isLocalhost(canonicalAddress(to) ?? to)) return policy.refusal(to, from);
   return `${to} means the host of the member that accepted the registration, and another member runs this check; register the instance again, or check an address that all members reach`;
 }
