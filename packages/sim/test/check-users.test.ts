@@ -22,7 +22,7 @@ import {
 import type { UsersQuery } from "@quorate/testkit/models";
 import { PermissionModel, spanOf } from "@quorate/testkit/models";
 import fc from "fast-check";
-import { makeA1, makeA2 } from "../src/invariants/permissions.ts";
+import { makeAuthStateChecker, makePermissionChecker } from "../src/invariants/permissions.ts";
 import type { ReadKind } from "../src/observe/observation.ts";
 import { bytes, entry, hard, Stage } from "./check-stage.ts";
 
@@ -73,7 +73,7 @@ const putDone = (revision: number): Outcome => ({
 
 /** A stage whose members have these users, and on which each entry comes to what the store makes of it unless it is told. */
 function peopled(): Stage {
-  const stage = new Stage(makeA1);
+  const stage = new Stage(makePermissionChecker);
   stage.store(1, hard(1, 1), ...Array.from({ length: 30 }, (_, position) => entry(position + 1, 1)));
   for (const [position, command] of users.entries())
     assert.equal(stage.apply(1, position + 1, command), null);
@@ -254,7 +254,7 @@ describe("A2 users are the same everywhere", () => {
   const restored = (stage: Stage, node: number, index: number): string | null =>
     stage.see(node, { kind: "restored", index, digest: "", by: "snapshot" });
   const changed = (): Stage => {
-    const stage = new Stage(makeA2);
+    const stage = new Stage(makeAuthStateChecker);
     stage.apply(1, 1, put("a"));
     state(stage, 1, 77);
     stage.apply(1, 2, put("b"));

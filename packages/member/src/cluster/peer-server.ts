@@ -130,7 +130,7 @@ const isolationSeenMs = 3000;
 /** How long the read for an anonymous look-up may wait. */
 const lookUpTimeoutMs = 2000;
 
-/** Serves one engine. */
+/** Serves the requests that other members send to this one. */
 export class PeerServer {
   readonly application: ApplicationRequests;
   readonly isolation: Isolation;

@@ -150,7 +150,7 @@ export type SoleVoterEvidence = {
   readonly waitedMs: number;
   /** The end of its last search; -Infinity without one. */
   readonly searchedMs: number;
-  /** How long the members that it does not know, or its original, may take to appear. */
+  /** How long a sole voter waits for other members, or for the member it was copied from, before electing itself. */
   readonly othersAwaitedMs: number;
 };
 

@@ -76,7 +76,7 @@ export class Protector {
   /** Whether a service with silent instances was below the panic threshold when they were last reviewed. */
   private readonly panics = new Map<string, boolean>();
   private readonly due: DueTimes;
-  private verifying = 0;
+  private probesInFlight = 0;
 
   constructor(deps: ProtectorDeps) {
     this.deps = deps;
@@ -282,13 +282,13 @@ export class Protector {
 
   private startVerifying(instance: Instance, silence: Silence): void {
     const { awake, timing, probesMax } = this.deps;
-    const isBusy = this.verifying >= probesMax;
+    const isBusy = this.probesInFlight >= probesMax;
     silence.verifyAtMs = awake.now + (isBusy ? timing.verifyMs / 5 : timing.verifyMs);
     if (isBusy) return;
-    this.verifying++;
+    this.probesInFlight++;
     silence.isVerifying = true;
     void this.verify(instance, silence).finally(() => {
-      this.verifying--;
+      this.probesInFlight--;
       silence.isVerifying = false;
     });
   }

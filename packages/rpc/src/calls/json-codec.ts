@@ -103,8 +103,8 @@ export class JsonSource implements MessageSource {
   private readonly account: CallAccount;
   private readonly pieces = new BytePieces();
   /** Complete objects that have been split off. */
-  private readonly whole: Uint8Array[] = [];
-  private wholeBytes = 0;
+  private readonly queuedMessages: Uint8Array[] = [];
+  private queuedMessageBytes = 0;
   /** Text that has not been read yet. */
   private readonly unread: Uint8Array[] = [];
   private unreadBytes = 0;
@@ -122,7 +122,7 @@ export class JsonSource implements MessageSource {
   }
 
   get heldBytes(): number {
-    return this.pieces.length + this.wholeBytes + this.unreadBytes;
+    return this.pieces.length + this.queuedMessageBytes + this.unreadBytes;
   }
 
   push(bytes: Uint8Array): void {
@@ -134,18 +134,18 @@ export class JsonSource implements MessageSource {
   }
 
   next(): Uint8Array | null {
-    if (this.whole.length === 0) this.readAhead();
-    const first = this.whole.shift();
+    if (this.queuedMessages.length === 0) this.readAhead();
+    const first = this.queuedMessages.shift();
     if (first === undefined) return null;
-    this.wholeBytes -= first.length;
+    this.queuedMessageBytes -= first.length;
     this.release();
     return first;
   }
 
   clear(): void {
     this.pieces.clear();
-    this.whole.length = 0;
-    this.wholeBytes = 0;
+    this.queuedMessages.length = 0;
+    this.queuedMessageBytes = 0;
     this.unread.length = 0;
     this.unreadBytes = 0;
     this.release();
@@ -158,7 +158,7 @@ export class JsonSource implements MessageSource {
   }
 
   private readAhead(): void {
-    while (this.whole.length < cutAheadMax) {
+    while (this.queuedMessages.length < cutAheadMax) {
       const bytes = this.unread.shift();
       if (bytes === undefined) return;
       this.unreadBytes -= bytes.length;
@@ -204,7 +204,7 @@ export class JsonSource implements MessageSource {
         if (open.length > 0) continue;
         this.keep(bytes.subarray(start, at + 1));
         this.cut();
-        if (this.whole.length === cutAheadMax) return at + 1;
+        if (this.queuedMessages.length === cutAheadMax) return at + 1;
         start = -1;
       }
     }
@@ -268,8 +268,8 @@ export class JsonSource implements MessageSource {
 
   private cut(): void {
     const object = this.pieces.take(this.pieces.length);
-    this.whole.push(object);
-    this.wholeBytes += object.length;
+    this.queuedMessages.push(object);
+    this.queuedMessageBytes += object.length;
   }
 }
 

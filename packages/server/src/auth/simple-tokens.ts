@@ -47,7 +47,7 @@ export function readSimpleToken(token: string): ReadToken | null {
     : { name: hash("sha256", match[1] as string, "base64"), index: Number(match[2]) };
 }
 
-/** The digest that the log and the table hold in place of the letters. */
+/** SHA-256 of a token's random part. Only this hash is stored. */
 export function digestOf(word: string): Uint8Array {
   return hash("sha256", word, "buffer");
 }

@@ -10,7 +10,7 @@ import { makeK2, makeL1, makeL2, makeL3 } from "./leases.ts";
 import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "./liveness.ts";
 import { makeU1 } from "./maintenance.ts";
 import { makeC1, makeC2, makeC3, makeC4 } from "./membership.ts";
-import { makeA1, makeA2 } from "./permissions.ts";
+import { makeAuthStateChecker, makePermissionChecker } from "./permissions.ts";
 import { makeR1, makeR2, makeR3 } from "./reads.ts";
 import { registryCheckers } from "./registry-checkers.ts";
 import { makeS2, makeS3, makeS5, makeS6, makeS13, makeS16 } from "./replication.ts";
@@ -37,7 +37,7 @@ const clientCheckers: readonly MakeChecker[] = [
   ...[makeM1, makeM2, makeM3, makeM4],
   ...[makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8],
   ...[makeL1, makeL2, makeL3],
-  ...[makeA1, makeA2],
+  ...[makePermissionChecker, makeAuthStateChecker],
   makeU1,
 ];
 

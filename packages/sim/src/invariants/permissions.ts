@@ -46,7 +46,7 @@ type OpenRead = {
  * linearizable read, that entry is not before the commit index at the request; for other reads, not before the member's
  * applied index. Auth queries return the state at such an entry too.
  */
-export function makeA1(): Checker {
+export function makePermissionChecker(): Checker {
   const book = new PermissionIndex();
   return {
     id: "A1",
@@ -302,7 +302,7 @@ type Change = { readonly index: number; readonly digest: number };
  * A2: users, roles and permissions are the same on all members after the same entry, also after restoring a snapshot or
  * restarting from disk. Their digest covers the state, whereas the running digest of S5 covers only the commands.
  */
-export function makeA2(): Checker {
+export function makeAuthStateChecker(): Checker {
   /** As of each member's last applied entry, in its current incarnation. */
   const current = new MemberMap<number>();
   /** Reported digests that belong to each member's next observation. */
