@@ -111,7 +111,7 @@ export class Client implements AsyncDisposable {
     this.auth = new Auth(caller);
     this.schedules = new Schedules(this.coordinator);
     abortAtExit(caller.lifetime, () => {
-      // The calls end first, so that a listener of a signal can release nothing.
+      // The calls end first, so that an abort listener cannot release anything.
       caller.close();
       Client.prototype.destroy.call(this);
     });

@@ -169,7 +169,7 @@ export type Settings = {
   readonly sparesIterators?: boolean;
   /** Whether the member usually keeps the order of the calls, and may have the service `quorate.holds.Holds`. @internal */
   readonly isEmbedded?: boolean;
-  /** Chooses the IDs of the leases that the client manages. None returns within two million others. Default: the server chooses. @internal */
+  /** Chooses the IDs of the leases that the client manages. No ID repeats within two million. Default: the server chooses. @internal */
   readonly nextLeaseId?: (kind: LeaseKind) => bigint;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
@@ -197,7 +197,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
   const { onEvent, dial } = options;
   const settings: Settings = {
     addresses: options.endpoints.map((url: string) =>
-      // The command line dials these itself.
+      // The command line dials `replica://` endpoints itself.
       dial !== undefined && url.startsWith("replica://")
         ? { url, target: url, isSecure: false }
         : parseEndpoint(url, options.tls !== undefined),
@@ -222,7 +222,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
       try {
         onEvent?.(event);
       } catch {
-        // A listener's trouble is not the client's.
+        // An error in `onEvent` must not affect the client.
       }
     },
   };

@@ -654,7 +654,7 @@ export class Member<Result> {
     return this.stop();
   }
 
-  /** Whether the system chose its peer port, and no autopilot records that. @internal */
+  /** Whether the system chose this member's peer port, and no autopilot records the port. @internal */
   get needsPortRecorded(): boolean {
     return this.deps.needsPortRecorded;
   }
@@ -664,7 +664,7 @@ export class Member<Result> {
     return this.deps.damage.repairCount;
   }
 
-  /** Whether it has found damage, and is about to fail for a repair. @internal */
+  /** Whether this member has found damage, and is about to fail for a repair. @internal */
   get isStoppingForRepair(): boolean {
     return this.deps.damage.isStopping;
   }
@@ -689,7 +689,7 @@ export class Member<Result> {
     return this.deps.server.management.hasRoom();
   }
 
-  /** While this member has no quorum: what it waits for, and the way out. Null if that is not known. @internal */
+  /** While this member has no quorum: what the member waits for, and the remedy. Null if unknown. @internal */
   describeOutage(): string | null {
     return this.deps.server.management.describeOutage();
   }
@@ -704,7 +704,8 @@ export class Member<Result> {
     const { handover } = this.deps.server.management;
     await handover?.complete();
     const hasLeft = (await handover?.leave()) === true;
-    // The next start may find no peer that knows of the removal. A leaver with a disk stops at once, so that its data can still be forced.
+    // The next start may find no peer that knows of the removal. A leaving member with a disk stops at once,
+    // so that a new cluster can still be forced from its data.
     const isRemoved = (hasLeft && this.life?.settings.isTemporary === true) || this.isRemovedMember(this.id);
     if (isRemoved && this.life?.settings.isStatic === false)
       await this.life.noteVerdict("removed").catch(() => undefined);

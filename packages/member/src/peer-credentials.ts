@@ -16,7 +16,7 @@ export type PeerCredentials = {
   readonly insecure?: boolean;
 };
 
-/** The same, as the transport takes it. */
+/** Converts peer credentials to the transport's options. */
 export function linkSecurityOf({ tls, secret, insecure }: PeerCredentials) {
   return { tls: tls ?? null, secret: secret ?? null, insecure: insecure === true };
 }

@@ -192,7 +192,7 @@ export async function assembleStoreMember(
   }
 }
 
-/** Waits until the free space has grown, or ever longer: a commit may also lack room under a quota, or because a reader holds free pages. */
+/** Waits until the free space has grown, or for a backoff: a commit may also lack space under a quota, or because a reader holds free pages. */
 async function untilWorthRetrying(volume: Volume, failures: number): Promise<boolean> {
   const { freeBytes } = volume.measure();
   for (let polls = backoffMs(failures, commitBackoff); polls > 0; polls--) {

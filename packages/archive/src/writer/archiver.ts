@@ -27,7 +27,7 @@ import { type RegistrySource, Uploader } from "./uploader.ts";
 
 /** How long a stop waits for the last upload. */
 const stopMs = 10_000;
-/** The longest pause between its attempts. */
+/** The longest pause between the attempts at that upload. */
 const stopRetryMsMax = 1000;
 /** How long a member with nothing to upload waits for the bucket at its start or stop. */
 const briefReadMs = 2000;
@@ -60,7 +60,7 @@ export class Archiver {
   /** When a member that is not the leader may read the head again. */
   private watchAtMs = 0;
   private isStopping = false;
-  /** Whether another member has responded as the leader to the latest request of this one's stop. */
+  /** Whether another member has responded as the leader to the latest request that this member sent while stopping. */
   private isLeftToLeader = false;
   /** When this member last was not the leader. */
   private followedAtMs = Number.NEGATIVE_INFINITY;
@@ -163,7 +163,7 @@ export class Archiver {
     if (hasCode(error, "plain")) throw new ArchiveError("invalid", error.message);
   }
 
-  /** Begins to work. */
+  /** Starts the archiver's background work. */
   start(registry: RegistrySource): void {
     const { context, storeMember, ownership, marks, progress, backlog, watch } = this;
     const { objects, settings, release, place, deployment, log } = context;

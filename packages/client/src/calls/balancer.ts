@@ -57,7 +57,7 @@ export class Balancer {
     throw new ClientError("invalid", `"${url}" is not an endpoint of this client`);
   }
 
-  /** The endpoint has served. */
+  /** Records that an endpoint has served a call. */
   succeeded(endpoint: Endpoint): void {
     this.lastFailure = null;
     if (endpoint.failures === 0) return;
@@ -66,7 +66,7 @@ export class Balancer {
     this.settings.emit({ type: "endpoint-recovered", endpoint: endpoint.url });
   }
 
-  /** The endpoint has not served, for a reason that is its own. */
+  /** Records a failure that is the endpoint's fault. */
   failed(endpoint: Endpoint, error: ClientError): void {
     // An error without an endpoint may itself quote the latest failure.
     if (error.endpoint !== null) this.lastFailure = error;
@@ -89,7 +89,7 @@ export class Balancer {
   }
 }
 
-/** More than any endpoint is suspect for. */
+/** Longer than any endpoint stays suspect. */
 const triedCostMs = 1e9;
-/** A bad endpoint is left alone for at least so long if there are others. */
+/** A failed endpoint is avoided for at least this long if there are others. */
 const suspectMsMin = 500;

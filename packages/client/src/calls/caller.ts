@@ -67,7 +67,7 @@ export const callRules: Rules<CallOptions> = {
 
 /** A call's options with their defaults resolved. */
 type Plan = {
-  /** Whoever makes the plan cancels this. */
+  /** The code that makes the plan must cancel this. */
   readonly deadline: Deadline;
   readonly signal: AbortSignal | null;
   readonly pinned: Endpoint | null;
@@ -128,7 +128,7 @@ export class Caller {
   leaderResponses = 0;
   /** The revision of this client's last write in each recent Raft term. A restore begins a new term. @internal */
   readonly writtenRevisions = new Map<number, number>();
-  /** The store may lack what was written up to this time, in milliseconds since 1970, by the headers of its responses. 0 if none says. @internal */
+  /** The store may lack what was written up to this time, in milliseconds since 1970, as response headers report; 0 if none has. @internal */
   lostUntilMs = 0;
   /** @internal */
   readonly leasedWrites = new LeasedWrites();
@@ -404,7 +404,7 @@ export class Caller {
     this.balancer.close();
   }
 
-  /** {@link tokenFor} within a call's limits. A call with about as much time as the login waits for that one's more precise error. */
+  /** {@link tokenFor} within a call's limits. A call with about as much time as the login waits for the login's more precise error. */
   private tokenWithin(method: Pick<Method, "path">, plan: Plan): Promise<string> {
     const token = this.tokenFor(method);
     if (this.tokens?.isFetching !== true) return token;
@@ -560,7 +560,7 @@ export class Caller {
     };
   }
 
-  /** Whether another token may help. More than once: users may have changed again since the last one was got. */
+  /** Whether another token may help. More than once: users may have changed again since the last token was issued. */
   private mayRenew(error: ClientError, plan: Plan, renewals: number): boolean {
     if (error.code !== "unauthenticated" || !plan.withToken || this.tokens === null) return false;
     // The password itself is wrong.
@@ -639,7 +639,7 @@ export function callMetadata(token: string, requiresLeader: boolean): CallMetada
   return { ...(token !== "" && { token }), ...(requiresLeader && { hasleader: "true" }) };
 }
 
-/** The rule: what passes by may be tried again, if nothing happened or happening twice does no harm. */
+/** A call is retried after a transient error, if the attempt had no effect or the request is idempotent. */
 function mayTryAgain(error: ClientError, plan: Plan): boolean {
   return !plan.isOnce && error.isTransient && (error.outcome === "refused" || plan.mayRepeat);
 }

@@ -39,7 +39,7 @@ export type SessionOptions = {
 /** The outcome of a stream. */
 type Served = { readonly forMs: number; readonly error: ClientError };
 
-/** A stream that served for so long was a good one: no wait before the next. */
+/** After a stream that has served for this long, the next one opens without a backoff. */
 const steadyMs = 1_000;
 /** How often a session at a member without a leader polls for a member that has one. */
 const leaderPollMs = 5_000;
@@ -53,7 +53,7 @@ export class StreamSession<Request extends object, Response extends object> {
   private readonly closing = new AbortController();
   private readonly ended: AbortSignal;
 
-  /** Begins at once. */
+  /** Opens the first stream at once. */
   constructor(
     caller: Caller,
     method: Method<Request, Response>,
@@ -98,7 +98,7 @@ export class StreamSession<Request extends object, Response extends object> {
     return (await this.serve(leaderless, false)).forMs;
   }
 
-  /** One stream at one endpoint, until it has ended. Throws nothing. */
+  /** Runs one stream at one endpoint until the stream ends. Never throws. */
   private async serve(endpoint: Endpoint, requiresLeader: boolean): Promise<Served> {
     const { caller, listener } = this;
     const { dialTimeoutMs } = caller.settings;
@@ -127,7 +127,7 @@ export class StreamSession<Request extends object, Response extends object> {
     const finish = (error: ClientError): void => {
       cancelTimer?.();
       this.ended.removeEventListener("abort", abort);
-      // What served for a moment has served.
+      // A stream that has served only briefly still counts as having served.
       resolve({ forMs: sinceMs === null ? 0 : Math.max(1, clock.now() - sinceMs), error });
     };
     const stream = endpoint.connection.open(

@@ -35,7 +35,7 @@ export type MirrorOptions = {
   readonly checks?: PeriodicChecks;
   /** While this returns true, one successful read for each session of the watch is enough. */
   readonly trustsWatch?: () => boolean;
-  /** The memory that the owner needs for an entry, besides the mirror's own. A copy with it is the first to stop when memory is short. */
+  /** The memory that the owner needs for an entry, besides the mirror's own. A copy with this option is the first to stop when memory is short. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
   /** Called when a copy that was loaded stops following the store. Default: the client's `onEvent`, or else a process warning. */
   readonly onTooLarge?: (error: ClientError) => void;

@@ -80,7 +80,7 @@ export class RunningWork {
 
   /** Resolves to the milliseconds that a job of `owner` has spent waiting for other work, which extend its time to stop. */
   async delayOf(owner: WorkOwner): Promise<number> {
-    // One of them may turn out to await the close only later.
+    // A callback of `owner` may turn out to await the close only later.
     for (const each of this.callbacks.values()) each.isExcused ||= each.owner === owner;
     return this.closers.get(owner) ?? 0;
   }

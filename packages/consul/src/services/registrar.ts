@@ -53,7 +53,7 @@ export type RegistrarDeps = Pick<CatalogDeps, "clock" | "registry"> & {
 
 /** How many services are warned about. */
 const warningsMax = 1000;
-/** In a CP namespace: how often a registration is placed again because its ID was taken meanwhile, and the first pause. */
+/** In a CP namespace: how often a registration is placed again because its ID was taken meanwhile, and the pauses in between. */
 const retriesMax = 6;
 const retryBackoff = { firstMs: 20, maxMs: 640 };
 
@@ -151,7 +151,7 @@ export class Registrar {
     return this.identities.listedId(instance, caller.address);
   }
 
-  /** Takes the state that a client reports of a check. @throws ConsulError 404: it is registered no more, or never was */
+  /** Records the status that a client reports for a check. @throws ConsulError 404 if the check is not registered */
   async report(check: string, status: Health, output: string, caller: RegistryCaller): Promise<void> {
     const instance = this.identities.check(check, caller.address);
     // Some clients register again because of the status, others because of the words about the TTL.
@@ -190,11 +190,11 @@ export class Registrar {
     await this.dropCheck(instance, check, caller);
   }
 
-  /** Takes a service out of service for a reason, or (null) back. @throws ConsulError 404 */
+  /** Puts a service into maintenance mode, or ends that mode if `reason` is null. @throws ConsulError 404 */
   async setMaintenance(id: string, reason: string | null, caller: RegistryCaller): Promise<void> {
     const instance = this.find(id, caller);
     const { nodes } = this.catalog;
-    // Its node's maintenance continues.
+    // The maintenance of the service's node continues.
     const ofNode = isTakenOver(instance)
       ? null
       : (nodes.record(nodes.of(instance).Node)?.maintenance ?? null);
@@ -203,7 +203,7 @@ export class Registrar {
     if (!(await this.maintain(instance, marked, caller))) throw unknownService(id);
   }
 
-  /** The same for this node. Its services are marked too, because the registry's other clients know no nodes. */
+  /** {@link setMaintenance} for this node. Its services are marked too, because the registry's other clients know no nodes. */
   async setNodeMaintenance(reason: string | null, caller: RegistryCaller): Promise<void> {
     const { self } = this.catalog.nodes;
     await this.api.setMaintenance(nodeNamespace, self.Node, reason, caller);
@@ -262,7 +262,7 @@ export class Registrar {
     await this.api.register(checked(complete), { replacesChecks: false }, caller);
   }
 
-  /** Takes the state of a check of a service that a host has. @throws ConsulError 400 */
+  /** Records the status of a check that belongs to a service on `host`. @throws ConsulError 400 */
   async reportAt(host: string, service: string, check: DefinedCheck, caller: RegistryCaller): Promise<void> {
     const instance = this.serviceAt(host, service);
     await this.change(instance, [{ ...check, id: findCheck(instance, check.id)?.id ?? check.id }], caller);

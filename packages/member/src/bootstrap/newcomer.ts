@@ -79,13 +79,13 @@ const congestedPauseMsMax = 5000;
 const patienceMs = 3000;
 /** How long temporary replicas wait if a cluster could be hidden from them. That outlasts late routes, and a name server's cached response. */
 const longPatienceMs = 45_000;
-/** How long it waits for the replica that has the last copy. Kubernetes delays a restart by up to five minutes. */
+/** How long a node waits for the replica that has the last copy of the data. Kubernetes delays a restart by up to five minutes. */
 const backOffMsMax = 330_000;
-/** So many addresses at which nothing listens may be a whole cluster that is restarting. */
+/** This many addresses at which nothing listens may be a whole cluster that is restarting. */
 const restartingMin = 3;
 /** A longer time between two polls may be a pause of this process, and counts as this much. */
 const pollGapMsMax = 5000;
-/** After so long without progress, and up to twice that, any node starts a ballot. */
+/** After this long without progress, and up to twice that, any node starts a ballot. */
 const stallMs = 3000;
 const firstReportMs = 1000;
 const reportEveryMs = 2000;
@@ -101,9 +101,9 @@ export class Newcomer {
   /** The cluster incarnation of an agreement whose founders are gone. */
   private voided: number | null = null;
   private isClient = false;
-  /** Whether its disk has the data of a member that a cluster has removed. */
+  /** Whether this node's disk has the data of a member that a cluster has removed. */
   private wasRemoved = false;
-  /** Whether its names stand for no other node. True until a poll shows one. */
+  /** Whether the names to join stand for no other node. True until a poll shows one. */
   private namesOnlyItself = true;
   /** The member that has replaced this machine under its name, and when it last responded. */
   private replacement: { readonly id: NodeId; heardAtMs: number } | null = null;
@@ -192,7 +192,10 @@ export class Newcomer {
     }
   }
 
-  /** Its names do not lead to its cluster, so nothing else keeps it and the empty nodes that name it from beginning a second one. */
+  /**
+   * Whether this node was removed, and its names to join lead only to itself. Nothing else keeps such a node, and the empty nodes that
+   * name it, from founding a second cluster.
+   */
   private get isRemovedSeed(): boolean {
     return this.wasRemoved && this.namesOnlyItself;
   }
@@ -204,7 +207,7 @@ export class Newcomer {
     const stored = bytes === null ? null : decodePromises(bytes);
     if (stored !== null && stored.id !== self.id)
       throw definiteError("refused", "another process has just used this data directory; give each its own");
-    // Also if it is unchanged: the process that wrote it may have been killed before it was durable.
+    // An unchanged record is saved too: the process that wrote it may have been killed before the record was durable.
     await this.save(stored?.vote ?? noVote);
   }
 
@@ -292,7 +295,7 @@ export class Newcomer {
   /** Resumed directories that may be abandoned count as no cluster. */
   private noteMembers(members: readonly FoundMember[]): void {
     const { self, expiry, clock } = this.deps;
-    // Members that have received no data know no terms, so this node's own apply, unless it has learned others.
+    // Members that have received no data know no terms of recovery, so this node's own terms apply, unless it has learned others.
     if (
       members.every(({ rank, terms, isLeftover }) => rank?.length === 0 && terms === undefined && !isLeftover)
     )
@@ -432,7 +435,7 @@ export class Newcomer {
     return waitBriefly(failures.length > 0 ? quorumForMs : this.deps.clock.now() - this.startedAtMs);
   }
 
-  /** Returns the entrance, or the reason for waiting. */
+  /** Requests admission from a member. Returns how this node became a member, or the reason for waiting. */
   private async join(members: readonly FoundMember[]): Promise<Entrance | string> {
     const { random, clock, timing, life, self } = this.deps;
     if (members.some(({ isRemoved }) => isRemoved)) await this.giveUpId();
@@ -446,7 +449,7 @@ export class Newcomer {
         return `another machine has replaced this one under the name ${self.name}; stop this node, or give it its own name. It takes the name back if that machine is down for ${timing.deadVoterMs / 1000} s`;
     }
     const leading = members.filter(({ hasLeader }) => hasLeader);
-    // The first one might be partitioned from the leader.
+    // A random member is chosen, because the first might be partitioned from the leader.
     const asked = leading.length === 0 ? members : leading;
     const outcome = await this.askToJoin((asked[random.below(asked.length)] as FoundMember).address);
     if (typeof outcome === "string" || !("cause" in outcome)) return outcome;

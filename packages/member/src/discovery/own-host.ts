@@ -19,7 +19,7 @@ const followEveryMs = 1000;
 const lookUpWaitMs = 2000;
 const networkWaitMs = 60_000;
 const noRoute = `waiting up to ${networkWaitMs / 1000} s for a route to the other members`;
-/** After this, a node that has a guess at its address uses it: others may find it although its own names lead nowhere. */
+/** After this time, a node advertises its guessed address: other nodes may find it although its names to join do not resolve. */
 const guessAfterMs = 300_000;
 
 /** @internal */
@@ -62,7 +62,7 @@ export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise
       return await Promise.race([lookUp, fallBack()]);
     } finally {
       over.abort();
-      // The start needs the log that this has open.
+      // The read has the log open, and the start needs the log.
       await reading;
     }
   };
@@ -105,7 +105,7 @@ export async function followOwnHost(
   chosen: string,
   ownIps: () => readonly string[],
 ): Promise<void> {
-  // While its interface is down, the default route has the address of another one, at which the peers may not reach it.
+  // While the chosen interface is down, the default route has another interface's address, which the peers may not reach.
   const formerIps = [chosen, ...ownIps()];
   for (; member.isRunning && formerIps.length > 1 && !isLoopback(chosen); await pause(clock, followEveryMs)) {
     if (member.lead !== none || ownIps().includes(chosen)) continue;

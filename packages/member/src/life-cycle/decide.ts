@@ -8,14 +8,14 @@ import type { Verdict } from "@quorate/storage";
 
 /** What the other nodes' responses show. @internal */
 export type PeerFinding =
-  /** They were not polled, or too long ago. */
+  /** The other nodes were not polled, or the last poll has expired. */
   | "peers-unknown"
   /** No member of this node's cluster responds. */
   | "no-cluster"
-  /** Members of its cluster respond, and do not report a missing majority; or they do. */
+  /** Members of this node's cluster respond. With `no-quorum`, they report that a majority is missing. */
   | "cluster-found"
   | "no-quorum"
-  // For a node without data: why a cluster may exist, although no member of its own responds.
+  // For a node without data: why a cluster may exist, although no member of this node's cluster responds.
   | "ambiguous-cluster"
   | "unidentified-peer"
   | "cluster-seen"
@@ -30,16 +30,16 @@ export type PeerFinding =
 export type ArchiveFinding =
   /** There is no archive, or it has no head. */
   | "archive-empty"
-  /** It was not read, or too long ago, or the read has failed and is repeated. */
+  /** The head was not read, the last read has expired, or a failed read is being retried. */
   | "archive-unknown"
   | "archive-unusable"
   | "archive-needs-restore"
   | "archive-of-other-deployment"
   | "archive-leased"
   | "archive-released"
-  /** The lease is over, and no better node is ahead of this one. */
+  /** The owner's lease has expired, and no better candidate for a takeover is ahead of this node. */
   | "archive-expired"
-  /** The same, and the archive has entries that this member lacks. */
+  /** As `archive-expired`, and the archive has entries that this member lacks. */
   | "archive-ahead"
   | "archive-has-successor";
 
@@ -70,7 +70,7 @@ export type Evidence = {
   readonly archive: ArchiveFinding;
   /** Whether a leader of the cluster that owns the archive was heard within one lease. */
   readonly isOwnerAlive: boolean;
-  /** Whether that cluster has claimed the archive and uploaded nothing, so that it has never served. */
+  /** Whether the archive's owner has claimed it but uploaded nothing, and so has never served. */
   readonly isClaimUnfinished: boolean;
   /** Whether this node founds a cluster only on an operator's order, and has none now. */
   readonly lacksOrder: boolean;
@@ -81,7 +81,7 @@ export type Evidence = {
  * - `wait`: take no part yet, and gather evidence. A member with data still responds to polls and to operators.
  * - `ask`: gather evidence before the data are opened.
  * - `join`, `found`: become a member of a running cluster, or of a new one.
- * - `force`, `continue`, `restore`: begin a successor: on an operator's order, from the own data, or from the archive.
+ * - `force`, `continue`, `restore`: begin a successor cluster: on an operator's order, from this member's data, or from the archive.
  * - `repair`, `set-aside`, `discard`: restore damaged data, rename them, or delete what no member has used.
  * - `stop`: end with this reason.
  * @internal
@@ -139,7 +139,7 @@ function endMembership({
   if (directory.isIsolated) return null;
   if (directory.verdict === "outdated") return step("set-aside", "outdated");
   if (settings.autoRecover) return archive === "archive-has-successor" ? step("set-aside", archive) : null;
-  // Nobody can be told to empty a temporary directory, so a restart stands for that.
+  // No operator empties a temporary directory, so a restart has that effect.
   if (
     !isRunning &&
     settings.isTemporary &&
@@ -183,7 +183,7 @@ function withoutData(evidence: Evidence): Step {
   return step(peers === "no-cluster" ? "found" : "wait", peers);
 }
 
-/** A successor that an operator has made uses another archive, so an expired head says nothing about it. */
+/** A successor cluster that an operator has made uses another archive, so an expired head does not show that it has stopped. */
 function mayClaim({ settings, directory: { verdict }, isOwnerAlive, isClaimUnfinished }: Evidence): boolean {
   const couldServe = verdict === null || (verdict === "replaced" && isClaimUnfinished);
   return settings.autoRecover && !isOwnerAlive && couldServe;

@@ -15,7 +15,7 @@ export type Claim = "held" | "pending" | "copy";
  * - `leader`: this member has a leader.
  * - `restored-twice`: this member was restored alone, and another restore of its snapshot leads.
  * - `outranked`: this process and another have taken the ID at the same time, and this one yields.
- * - `original`, `twin`: another process has this ID. It holds the ID, or is still checking too.
+ * - `original`, `twin`: another process has this ID. An `original` holds the ID, and a `twin` is still checking too.
  * - `no-member`, `too-early`, `free`: no other process has this ID. No member has responded, the wait after a move is running, or it is over.
  */
 export type ClaimFinding =
@@ -43,11 +43,11 @@ export type ClaimEvidence = {
   readonly isRestoredTwice: boolean;
   /** The claims of the other processes that have this ID. */
   readonly twins: readonly Claim[];
-  /** Whether this process has had no leader, while one of them holds the ID and has a leader, or this one has moved. */
+  /** Whether this process has had no leader, while a twin holds the ID and has a leader, or this process has moved. */
   readonly isOutranked?: boolean;
   /** The number of members that have responded. */
   readonly members: number;
-  /** The rest of {@link moveDelayMs}. */
+  /** How much of {@link moveDelayMs} has yet to pass. */
   readonly remainingMs: number;
 };
 
@@ -64,16 +64,16 @@ export function judgeClaim(evidence: ClaimEvidence): ClaimFinding {
 const shortRestartMs = 10_000;
 const longRestartMs = 30_000;
 
-/** What a member knows that has started at other addresses than those on record. */
+/** The evidence of a member that has started at other addresses than those on record. */
 export type Move = {
   /** Each recorded address at which no node has given its status, with the cause if a process has accepted the connection. */
   readonly former: readonly { readonly address: string; readonly cause: string | null }[];
   /** The addresses that the names to join stand for, and whether this process is at one of them. */
   readonly named: readonly string[];
   readonly isNamed: boolean;
-  /** Whether its log lacks entries that the member has acknowledged. */
+  /** Whether this process's log lacks entries that the member has acknowledged. */
   readonly isOutdated: boolean;
-  /** Whether its data are proven to be from the member's last run, which has announced its end. */
+  /** Whether this process's data are proven to be from the member's last run, which announced its stop. */
   readonly hasDeparted: boolean;
 };
 
@@ -90,7 +90,7 @@ export function moveDelayMs({ former, named, isNamed, isOutdated, hasDeparted }:
 
 /**
  * Whether a member of the same cluster incarnation reports the removal, and none that has a leader contradicts it.
- * `incarnation` is null for a member that has no record of it.
+ * `incarnation` is null for a member that has no record of its cluster incarnation.
  */
 export function isRemovalProven(
   incarnation: number | null,
@@ -137,24 +137,24 @@ const firstSearchMsMax = 10_000;
 /** How long after its start a restored member searches for other restores of its snapshot. */
 const restoreSearchMs = 1000;
 
-/** What a member knows that is the only voter by its own data. Times count from its start. */
+/** The evidence of a member whose own data name it as the only voter. Times count from the member's start. */
 export type SoleVoterEvidence = {
-  /** If it was restored alone and expects others: whether another restore leads, or will. */
+  /** For a member that was restored alone and expects others: whether another restore of its snapshot leads, or will. */
   readonly restore: "none" | "first" | "second";
-  /** Whether its data are certainly the latest, because they are new or nobody else can have any. */
+  /** Whether the member's data are certainly the latest, because they are new or nobody else can have any. */
   readonly isCurrent: boolean;
   readonly isCopyOrReplaced: boolean;
   readonly isAccused: boolean;
-  /** Whether another member has committed entries that its log lacks. */
+  /** Whether another member has committed entries that this member's log lacks. */
   readonly isBehind: boolean;
   readonly waitedMs: number;
-  /** The end of its last search; -Infinity without one. */
+  /** When the last search for other members ended; -Infinity if none has. */
   readonly searchedMs: number;
   /** How long a sole voter waits for other members, or for the member it was copied from, before electing itself. */
   readonly othersAwaitedMs: number;
 };
 
-/** Whether it elects itself, or why not. The cluster may have grown since its data were written. */
+/** Whether a sole voter elects itself, or why not. The cluster may have grown since the voter's data were written. */
 export function judgeSoleVoter(
   evidence: SoleVoterEvidence,
 ): "lead" | "searching" | "excluded" | "older-copy" {
@@ -174,8 +174,8 @@ export function judgeSoleVoter(
 const strandedMs = 5000;
 
 /**
- * A member whose cluster has lost its leader between admitting it and sending it any data starts again as a newcomer. Only those and
- * members with data watch the archive for a successor cluster. `leaderlessMs` is 0 while any member has a leader.
+ * A member whose cluster has lost its leader between admitting it and sending it any data starts again as a newcomer. Only
+ * newcomers and members with data watch the archive for a successor cluster. `leaderlessMs` is 0 while any member has a leader.
  */
 export function judgeEmptyMember(evidence: {
   readonly lastIndex: number;

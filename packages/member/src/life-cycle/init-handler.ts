@@ -36,7 +36,7 @@ const recheckMs = 50;
 
 type Findings = Omit<InitReport, "outcome" | "message">;
 
-/** It outlives the starts of its node's member. @internal */
+/** Serves `quorate init` at one node, across restarts of the node's member. @internal */
 export class InitHandler {
   private readonly clock: Clock;
   private readonly staticList: readonly string[];
@@ -157,7 +157,7 @@ export class InitHandler {
     return null;
   }
 
-  /** Null if the founding needs only time. */
+  /** What prevents the founding; null if it needs only time. */
   private findObstacle({ archive }: Findings, without: readonly string[]): string | null {
     const { life } = this;
     if (life === null || !this.hasPolled(life)) return "this node has not polled the others yet; see its log";

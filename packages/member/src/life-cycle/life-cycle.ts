@@ -16,28 +16,28 @@ import {
   type Step,
 } from "./decide.ts";
 
-/** The archive's part in a start. @internal */
+/** What a start needs from the archive. @internal */
 export type Recovery = {
   readonly isAutomatic: boolean;
   /** False until the node has read its archive. A client is ready at once, whereas a member is not while its settings are wrong. */
   readonly mayActAsClient: boolean;
-  /** Reports the head until `signal` is aborted. Resolves after the first report, or after a few seconds. */
+  /** Reports the archive's head until `signal` is aborted. Resolves after the first report, or after a few seconds. */
   watch(life: LifeCycle, signal: AbortSignal): Promise<void>;
   /** Reports whether the head is still the one that this note expects. */
   confirm(life: LifeCycle, note: RecoveryNote, signal: AbortSignal): Promise<void>;
-  /** Claims the head that was last reported as expired, and begins a successor. Does nothing if another node is first. */
+  /** Claims the head that was last reported as expired, and begins a successor cluster. Does nothing if another node is first. */
   takeOver(source: "continue" | "restore", signal: AbortSignal): Promise<void>;
-  /** Logs the new paths of data that have made way for a recovery. */
+  /** Logs the paths to which a recovery has moved the old data. */
   reportSetAside(paths: readonly string[]): void;
 };
 
 /** One read of the archive's head. @internal */
 export type ArchiveReport = {
   readonly finding: ArchiveFinding;
-  /** What it means for the operator. */
+  /** What the finding means for the operator. */
   readonly text?: string;
   readonly validMs: number;
-  /** The cluster incarnation in the head, and for how long a sign of its leader prevents a claim. */
+  /** The cluster incarnation in the head, and for how long contact with that cluster's leader prevents a claim. */
   readonly owner?: {
     readonly incarnation: number;
     readonly leaseMs: number;
@@ -53,13 +53,13 @@ export type Decision = Step & { readonly text: string };
 /** The revisions of a store, which are its fencing tokens. @internal */
 export type Tokens = {
   readonly latest: () => number;
-  /** Has the cluster continue at this revision or above, and by default compact its history. Never rejects. */
+  /** Raises the cluster's revision to at least `revision`, and by default compacts the history. Never rejects. */
   readonly raise: (revision: number, history?: "keep") => Promise<void>;
 };
 
 /** What a replica knows about the loss of its cluster's temporary members. @internal */
 export type Prospects = {
-  /** After how long, and on what evidence, they may be given up; absent if never. */
+  /** After how long, and on what evidence, lost members may be given up; absent if never. */
   readonly terms?:
     | { readonly graceMs: number; readonly loss: "never" | "address" | "name"; readonly trustsName: boolean }
     | undefined;
@@ -86,7 +86,7 @@ export type FoundingOrder = {
 export type ListedAddress = {
   readonly address: string;
   readonly state: "empty" | "silent" | "member";
-  /** The node's name, or why it is silent. */
+  /** The node's name, or why the address does not respond. */
   readonly detail: string;
 };
 
@@ -162,7 +162,7 @@ export class LifeCycle {
     return this.stored;
   }
 
-  /** As last read from the disk, or passed to it. */
+  /** The record that was last read from the disk, or passed to {@link noteWaits}. */
   get waits(): Waits | null {
     return this.storedWaits;
   }
@@ -207,12 +207,12 @@ export class LifeCycle {
     return this.removal.isProven;
   }
 
-  /** Members that have polled this node before it set its data aside. It joins through them. */
+  /** Members that have polled this node before it set its data aside. The node joins through those members. */
   get pollers(): readonly string[] {
     return this.removal.pollers;
   }
 
-  /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
+  /** Until when, on the monotonic clock, a new member may serve on the evidence that let it join or found its cluster. */
   get firstTenureUntilMs(): number {
     return this.leaseUntilMs;
   }
@@ -238,7 +238,7 @@ export class LifeCycle {
     this.revisions = tokens;
   }
 
-  /** Takes what was read from the directory. */
+  /** Records what was read from the data directory. */
   noteContents(contents: Partial<Evidence["directory"]>, waits = this.storedWaits): void {
     this.stored = { ...this.stored, ...contents };
     this.storedWaits = waits;
@@ -295,7 +295,7 @@ export class LifeCycle {
     this.archiveReport = report && { ...report, atMs: this.clock.now() };
   }
 
-  /** Takes effect at once, and resolves when it is durable. @throws DiskError */
+  /** Records a verdict, which takes effect at once. Resolves when the verdict is durable. @throws DiskError */
   async noteVerdict(verdict: Verdict): Promise<void> {
     const former = this.contents.verdict;
     if (former === verdict || (verdict === "replaced" && former !== null)) return;
@@ -310,7 +310,7 @@ export class LifeCycle {
     await this.directory.writeWaits(waits);
   }
 
-  /** The member's own cluster has a leader after all. @throws DiskError */
+  /** Clears the verdict `replaced`, because the member's own cluster has a leader after all. @throws DiskError */
   async revokeReplacement(): Promise<void> {
     if (this.contents.verdict !== "replaced") return;
     this.noteContents({ verdict: null });

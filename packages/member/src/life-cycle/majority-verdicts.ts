@@ -15,7 +15,7 @@ export type SuccessionEvidence = {
   readonly later: readonly { readonly hasGivenUp: boolean; readonly serves: boolean }[];
 };
 
-/** A member that no longer serves follows a later cluster. One with a disk follows only a cluster that has continued from its own. */
+/** A member that no longer serves follows a later cluster. A member with a disk follows only a successor of its own cluster. */
 export function judgeSuccession({
   mayRecover,
   isTemporary,
@@ -43,7 +43,7 @@ export type SurvivalEvidence = {
   readonly isTemporary: boolean;
   readonly leaderlessMs: number;
   readonly graceMs: number;
-  /** The rank of its data, which is empty if it has none to continue from, and those of the other survivors. */
+  /** The rank of this member's data, empty if it has no data to continue from, and the ranks of the other survivors. */
   readonly rank: readonly number[];
   readonly otherRanks: readonly (readonly number[])[];
   /** Whether the missing members have been gone for the grace period, and none of them may only be partitioned. */
@@ -65,11 +65,11 @@ export function judgeSurvival(evidence: SurvivalEvidence): Judgement | null {
     : null;
 }
 
-/** What a member knows that has had no leader since it resumed a temporary directory, and that DNS cannot show to be gone. */
+/** The evidence of a member that has had no leader since it resumed a temporary directory, and that DNS cannot show to be gone. */
 export type ResumptionEvidence = {
-  /** Whether a later cluster of this deployment leads, and no member of its own is known to have kept running. */
+  /** Whether a later cluster of this deployment leads, and no member of this member's cluster is known to have kept running. */
   readonly isSucceeded: boolean;
-  /** For how long nothing but resumed directories has blocked a new cluster; null if they do not. */
+  /** For how long nothing but resumed directories has blocked a new cluster; null if that is not the case. */
   readonly blockingMs: number | null;
   readonly doAllAddressesRespond: boolean;
   readonly startTimeoutMs: number;

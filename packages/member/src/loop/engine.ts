@@ -69,7 +69,7 @@ export type Consistency = "linearizable" | "lease" | "stale";
  */
 export type ArchiveRole = "unable" | "needed" | null;
 
-/** One member's loop. What its parts see of it is a {@link LoopContext}. */
+/** One member's loop. The loop's components see only its {@link LoopContext}. */
 export class Engine implements LoopContext {
   readonly id: NodeId;
   readonly clock: MemberClock;
@@ -228,7 +228,7 @@ export class Engine implements LoopContext {
   /** Stops the member after a fatal error. */
   fail(what: string, cause: unknown): void {
     if (this.state === "ended") return;
-    // A write that has waited for room was never acknowledged, and the log has all that a commit would have stored.
+    // A write that has waited for disk space was never acknowledged, and the log has all that a commit would have stored.
     if (this.state === "stopping" && isCausedBy(cause, "full")) return;
     this.state = "ended";
     const message = `${what}: ${errorMessage(cause)}`;
@@ -354,7 +354,7 @@ export class Engine implements LoopContext {
 
   // --- arrivals
 
-  /** Takes a message of a peer. */
+  /** Receives a Raft message from a peer. */
   receive(message: Message): void {
     if (this.state !== "running" || this.isDiscarded) return;
     if (!this.incarnationGuard.admits(message)) {
@@ -378,7 +378,7 @@ export class Engine implements LoopContext {
     this.wake();
   }
 
-  /** A candidate of another incarnation learns from every voter that its data belong to a different one. It ignores the term. */
+  /** Refuses the vote to a candidate of another cluster incarnation, which thus learns of the mismatch. The candidate ignores the term. */
   private refuse({ type, from }: Message): void {
     if (type !== MessageType.MsgPreVote && type !== MessageType.MsgVote) return;
     const reply = type === MessageType.MsgVote ? MessageType.MsgVoteResp : MessageType.MsgPreVoteResp;
@@ -386,7 +386,7 @@ export class Engine implements LoopContext {
   }
 
   /**
-   * A member appeared with data of another incarnation: either it or this member was down when the others bootstrapped
+   * A peer appeared with data of another cluster incarnation: either that peer or this member was down when the others bootstrapped
    * again.
    */
   private noteOtherIncarnation(peer: NodeId): void {
@@ -400,7 +400,7 @@ export class Engine implements LoopContext {
     }
     const names = majority.map(nameOf).join(" and ");
     const { markUnused } = this.deps;
-    // A founder that has only its first state has nothing to lose. The others have failed or given up before they stored theirs.
+    // A founder that has only its first state has nothing to lose. The other founders failed or gave up before storing that state.
     if (this.node.lastIndex === 1 && markUnused !== null) {
       this.isDiscarded = true;
       this.inbox.length = 0;

@@ -1,8 +1,8 @@
 /**
  * Spaces out the snapshot transfers to a follower that refuses them, or at which they keep failing.
  *
- * The core sends a snapshot again at the first heartbeat after it learns of a failure. It therefore learns of it later, which holds up no
- * other follower.
+ * The core sends a snapshot again at the first heartbeat after it learns of a failure. The failure is therefore reported late, which
+ * delays no other follower.
  */
 
 import { backoffMs } from "@quorate/foundation";
@@ -27,7 +27,7 @@ type Attempts = {
   reportAtMs: number | null;
 };
 
-/** `refused` and `failing` are the ends of a transfer that is repeated only after a delay. The first has not sent a byte. */
+/** `refused` and `failing` transfers are repeated only after a delay. A `refused` one has not sent a byte. */
 export type TransferEnd = "delivered" | "interrupted" | "refused" | "failing";
 
 /** The transfers of one leader. */

@@ -159,7 +159,7 @@ export class Repair {
     }
   }
 
-  /** Taking over the log of a leader whose term is not older is what replication would do, and needs nothing of the own one. */
+  /** Taking over the log of a leader whose term is not older is what replication would do, and needs nothing of this member's log. */
   private async followLeader(floor: number, statuses: Statuses): Promise<void> {
     const { log, local, peers } = this.deps;
     for (const [peer, { leaderLast }] of statuses) {
@@ -270,7 +270,7 @@ export class Repair {
     await draft.commit();
   }
 
-  /** Tries again at once when other peers respond, and otherwise ever more rarely. */
+  /** Reconstructs the state with the peers' help. Retries at once when other peers respond, and otherwise with a backoff. */
   private async reconstruct(statuses: Statuses): Promise<boolean> {
     const { reconstructor, machine, peers, clock, signal, number } = this.deps;
     const [chain] = this.chains.toSorted((one, other) => one.start - other.start);

@@ -114,7 +114,7 @@ function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
   return place === null ? { kind: "random" } : { kind: "resumable", place };
 }
 
-/** An empty directory or archive may be a missing volume or a wrong URL. Only a lone `dataDir` is taken at its word, as in etcd. */
+/** An empty directory or archive may be a missing volume or a wrong URL. Only a lone `dataDir` is trusted to be new when empty, as in etcd. */
 function awaitsInit({ bootstrap }: JoinOptions, { join, dataDir, archive }: StartServerSettings): boolean {
   if (bootstrap === "auto") return false;
   return dataDir === undefined ? (archive ?? null) !== null : join !== undefined;
@@ -137,7 +137,7 @@ function clientPlanOf(options: JoinOptions): JoinPlan["client"] {
       },
     },
     mayCompact,
-    // The client rejects an invalid one.
+    // The client rejects an invalid prefix.
     prefix: typeof prefix === "string" ? completePrefix(prefix) : defaultPrefix,
   };
 }

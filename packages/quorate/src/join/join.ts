@@ -148,7 +148,7 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
       return created;
     },
     async close(closeOptions: { readonly leave?: boolean } = {}): Promise<void> {
-      // It may be the listener of a signal, and get that one's name.
+      // `close` may be registered with `process.on`, which passes the signal's name.
       const given = typeof closeOptions === "object" && closeOptions !== null ? closeOptions : {};
       const { leave = false } = given;
       warnOfUnknownOptions<typeof closeOptions>("close", given, { leave: true });

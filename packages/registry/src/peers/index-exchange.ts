@@ -1,7 +1,7 @@
 /**
  * Sends this member's indexes to the others, who keep the greater ones.
  *
- * An index that rose here goes to every peer, also if it came from a peer: that one may have stopped, or may not reach everybody.
+ * An index that rose here goes to every peer, also if it came from a peer: that peer may have stopped, or may not reach everybody.
  * A peer that may have missed a message gets the whole table. While nothing changes, nothing is sent.
  */
 
@@ -87,7 +87,7 @@ export class IndexExchange {
     }
   }
 
-  /** Takes a peer's indexes. */
+  /** Merges a peer's indexes into this member's. */
   receive(peer: NodeId, { floor, topics, wantsTable }: IndexesRequest): void {
     const { table, clock } = this.deps;
     table.raiseFloor(floor);
@@ -107,7 +107,7 @@ export class IndexExchange {
     const { table, clock } = this.deps;
     outbox.isSending = true;
     try {
-      // An empty message first: the table is copied only for a peer that takes it.
+      // An empty message first: the table is copied only for a peer that responds.
       if (outbox.needsTable) await this.request(peer, outbox, []);
       const topics = outbox.needsTable ? table.entries() : [...outbox.topics];
       outbox.needsTable = false;

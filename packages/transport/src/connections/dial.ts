@@ -46,8 +46,8 @@ const timeoutFactorMax = 4;
 /**
  * Dials. The outcome comes exactly once unless cancelled, and never from inside this call.
  *
- * A timeout doubles those of the next dial to the same peer, as TCP's does (RFC 6298 §5.5): a peer may be farther away than they
- * allow. A connection that came about within the configured time sets them back.
+ * A timeout doubles the time limits of the next dial to the same peer, as in TCP (RFC 6298 §5.5): the peer may be too far away
+ * for them. A connection that opens within the configured time resets the limits.
  */
 export function dial(
   environment: Environment,

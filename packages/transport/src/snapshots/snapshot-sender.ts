@@ -43,7 +43,7 @@ export type SnapshotSenderOptions = {
   onProgress(storedBytes: number, totalBytes: number): void;
   /** Reports the transfer's result. Not called after `cancel`. */
   onResult(ok: boolean): void;
-  /** A connection that it used has ended. */
+  /** Called when a connection of the transfer has closed. */
   onClosed(connection: Connection): void;
 };
 

@@ -63,7 +63,7 @@ export class Link {
   }
 
   /**
-   * Sets where the peer is. A connection to an address that is not among them stays until one to a new address is open: an
+   * Sets the peer's addresses. A connection to an address that is not among them stays until one to a new address is open: an
    * address is often changed before the member moves, and the member must not drop out meanwhile.
    */
   setAddresses(addresses: readonly string[]): void {
@@ -86,7 +86,7 @@ export class Link {
     return true;
   }
 
-  /** The peer showed up: a wait is cut short. */
+  /** Ends the backoff and dials now, because the peer is known to be up. */
   hurry(): void {
     if (this.state === "waiting") this.redial();
   }

@@ -138,7 +138,7 @@ export class Checkpointer {
     return agreement.kind === "agreed" && agreement.digest === seal.encoded?.digest;
   }
 
-  /** The newest version that all running replicas have; 0 until this one knows them. */
+  /** The newest version that all running replicas have; 0 until this replica knows their versions. */
   private commonVersion(): number {
     const { serving } = this.replicas;
     return serving.some(({ isSelf }) => isSelf) ? Math.min(...serving.map(({ version }) => version)) : 0;

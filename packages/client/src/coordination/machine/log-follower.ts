@@ -154,7 +154,7 @@ export class LogFollower {
           to: prefix + machineKeys.running,
           without: "deletes",
         });
-        // Only the end of `serving` may close it during the load.
+        // Only the end of `serving` may close the watch during the load.
         const forget = onAbort(serving, () => watch?.close());
         await watch.started.finally(forget);
         [this.session, this.isStarted] = [watch.session, true];

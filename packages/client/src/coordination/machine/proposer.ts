@@ -43,7 +43,7 @@ export type Proposal = {
 export type Admission = (proposal: Proposal, state: LocalState) => ClientError | string | null;
 
 type Call = Proposal & {
-  /** Whether it is in a batch that may be in the log. */
+  /** Whether the command is in a batch that may be in the log. */
   isSent: boolean;
   /** Whether the list of replicas was confirmed after the call. */
   knowsReplicas: boolean;
@@ -56,9 +56,9 @@ type SentBatch = {
   readonly calls: readonly Call[];
   /** The head's ID, epoch and version. */
   readonly era: string;
-  /** The earliest time that it has carried. */
+  /** The earliest time that the batch has carried. */
   stampMs: number;
-  /** Whether any write of it may have succeeded. */
+  /** Whether any write of the batch may have succeeded. */
   mayBeWritten: boolean;
 };
 
@@ -303,7 +303,7 @@ export class Proposer {
     if (this.sent?.mayBeWritten === false) this.withdraw(this.sent);
   }
 
-  /** Lets the commands of a batch join another one. It must be unable to enter the log, or have no caller left. */
+  /** Lets the commands of a batch join another one. The batch must be unable to enter the log, or have no caller left. */
   private withdraw(sent: SentBatch): void {
     for (const call of sent.calls) call.isSent = false;
     this.sent = null;

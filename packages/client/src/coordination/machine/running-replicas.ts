@@ -1,5 +1,5 @@
 /**
- * The replicas that run a machine: this one's leased record, and what the others' say about their code, their states and their clocks.
+ * The replicas that run a machine: this replica's leased record, and what the other records say about their code, their states and their clocks.
  */
 
 import { pause } from "@quorate/foundation";
@@ -15,7 +15,7 @@ import { type KeyChange, Mirror } from "../mirror.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import { machineKeys, type ReplicaRecord, readReplicaRecord } from "./machine-layout.ts";
 
-/** A replica's record, and when this one has first seen it, by the monotonic clock. */
+/** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
   readonly isSelf: boolean;
   readonly createRevision: number;
@@ -29,9 +29,9 @@ const decoder = new TextDecoder();
 /** See the top of this file. */
 export class RunningReplicas {
   readonly mirror: Mirror;
-  /** All that have a record, also those that have stopped, oldest first. */
+  /** All replicas that have a record, including stopped ones, oldest first. */
   all: readonly RunningReplica[] = [];
-  /** Names this replica in the log. It has the revision of its first record, because processes can draw the same random numbers. */
+  /** Names this replica in the log. The name includes the revision of the first record, because processes can draw the same random numbers. */
   proposer = "";
   /** Whether a replica is migrating the state. */
   isPaused = false;
@@ -65,12 +65,12 @@ export class RunningReplicas {
     this.ended = this.keepRecord();
   }
 
-  /** Those that serve the machine, oldest first. */
+  /** The replicas that serve the machine, oldest first. */
   get serving(): readonly RunningReplica[] {
     return this.all.filter(({ stopped }) => stopped === null);
   }
 
-  /** Has this replica's record written again. */
+  /** Requests another write of this replica's record. */
   publish(): void {
     this.outdated.abort();
   }

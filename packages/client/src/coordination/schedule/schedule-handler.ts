@@ -46,12 +46,12 @@ export type StoredJob<Argument = unknown> = (context: StoredJobContext<Argument>
 /** A stored schedule of this handler. One that is removed and stored again has another create revision. */
 type Entry = {
   readonly createRevision: number;
-  /** When it next needs a runner. */
+  /** When the schedule next needs a runner. */
   dueAtMs: number;
   doneMs: number;
-  /** Its place in the queue, while it waits there. */
+  /** The schedule's place in the queue, while it waits there. */
   turn: Turn | null;
-  /** Since when its last runner had waited for a turn. */
+  /** Since when the schedule's last runner had waited for a turn. */
   waitingSinceMs: number | null;
   ownFailure: string | null;
 };

@@ -556,7 +556,7 @@ function retriesOf({ active, isPaused, request }: ScheduleState): readonly Activ
   return isPaused === true && request?.isClaimed !== false ? active.filter(isRequested) : active;
 }
 
-/** Since or from when a record has a run to claim; infinite if a change must come first. It calculates no slot. */
+/** The time, past or future, from which a record has a run to claim; infinite if a change must come first. Calculates no slot. */
 export function claimableAt(
   state: ScheduleState,
   rules: Pick<ScheduleRules, "overlap">,

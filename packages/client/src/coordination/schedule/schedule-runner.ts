@@ -129,7 +129,7 @@ export class ScheduleRunner {
   private readonly closing = new AbortController();
   /** Attempts on this replica by ID, until they have ended here and in the record. */
   private readonly runs = new Map<string, LocalRun>();
-  /** Their turns. */
+  /** The turns of those attempts. */
   private readonly turns = new Map<string, Turn | null>();
   private readonly running: Promise<void>;
   private readonly noteStopped: () => void;
