@@ -3,14 +3,10 @@
  * are dropped, and both the next audit line and the main log report how many.
  */
 
-import { mkdirSync } from "node:fs";
-import { dirname } from "node:path";
 import { type AuditRecord, auditLine } from "@quorate/server";
-import { environmentError } from "../daemon-error.ts";
 import type { AuditTarget } from "../settings/auth-settings.ts";
 import { waitAtMost } from "../wait-at-most.ts";
-import type { Log } from "./log.ts";
-import { LogSink } from "./log-sink.ts";
+import { type Log, openSink } from "./log.ts";
 
 /** An open audit log. */
 export type AuditLog = {
@@ -24,9 +20,9 @@ export type AuditLog = {
 /** The timeout for flushing the last lines when the process exits. */
 const drainMs = 1000;
 
-/** Opens it. @throws DaemonError if the file cannot be written */
+/** Opens the audit log. @throws DaemonError if the file cannot be written */
 export function openAuditLog(target: AuditTarget, log: Log): AuditLog {
-  const sink = openSink(target);
+  const sink = openSink(target, "audit log", "--audit-log");
   return {
     write(record) {
       const dropped = sink.takeDropped();
@@ -44,15 +40,4 @@ export function openAuditLog(target: AuditTarget, log: Log): AuditLog {
       await waitAtMost(sink.drain(), drainMs);
     },
   };
-}
-
-function openSink(target: AuditTarget): LogSink {
-  if (target.kind !== "file") return new LogSink(target.kind === "stdout" ? 1 : 2);
-  try {
-    mkdirSync(dirname(target.path), { recursive: true });
-    return new LogSink(target.path);
-  } catch (error) {
-    const text = `cannot write the audit log to ${target.path}: ${(error as Error).message}; correct --audit-log`;
-    throw environmentError(text, { cause: error });
-  }
 }

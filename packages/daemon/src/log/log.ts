@@ -57,7 +57,7 @@ const drainMs = 1000;
 
 /** Opens the log. @throws DaemonError if a file cannot be written */
 export function openLog(settings: LogSettings, context: LogContext): Log {
-  const sinks = settings.targets.map(openSink);
+  const sinks = settings.targets.map((target) => openSink(target, "log", "--log-outputs"));
   const streams = sinks.map((sink, at) => {
     const target = settings.targets[at] ?? { kind: "stderr" };
     const isColoured = settings.format === "console" && context.isColoured(target);
@@ -126,19 +126,15 @@ export function makeLogger(
   );
 }
 
-/** @throws DaemonError if a file cannot be written */
-function openSink(target: LogTarget): LogSink {
+/** Opens a destination. `name` and `flag` are for the error message. @throws DaemonError if a file cannot be written */
+export function openSink(target: LogTarget, name: string, flag: string): LogSink {
   if (target.kind !== "file") return new LogSink(target.kind === "stdout" ? 1 : 2);
   try {
     mkdirSync(dirname(target.path), { recursive: true });
     return new LogSink(target.path);
   } catch (error) {
-    throw environmentError(
-      `cannot write the log to ${target.path}: ${(error as Error).message}; correct --log-outputs`,
-      {
-        cause: error,
-      },
-    );
+    const text = `cannot write the ${name} to ${target.path}: ${(error as Error).message}; correct ${flag}`;
+    throw environmentError(text, { cause: error });
   }
 }
 
