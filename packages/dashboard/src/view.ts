@@ -3,6 +3,8 @@
  * Fields named `…Ms` are durations or ages, except that `atMs` is in milliseconds since 1970.
  */
 
+import type { Limit } from "@quorate/doctor";
+
 /** Why a leader was lost, as one member saw it. */
 export type LossReason = "heartbeat-timeout" | "higher-term" | "no-quorum" | "stepdown" | "transfer";
 
@@ -37,22 +39,7 @@ export type LinkView = {
 };
 
 /** The usage of a limited resource, in bytes except for `files`. */
-export type LimitView =
-  | { readonly kind: "quota" | "memory" | "files"; readonly used: number; readonly max: number }
-  | VolumeView;
-
-/** The usage of a volume, in bytes. */
-type VolumeView = {
-  readonly kind: "disk";
-  readonly used: number;
-  readonly max: number;
-  /** A directory on the volume. */
-  readonly path: string;
-  /** The bytes of each thing that takes room. */
-  readonly uses: Readonly<Record<string, number>>;
-  /** Whether the member rejects writes because of it. */
-  readonly isFull: boolean;
-};
+export type LimitView = Limit;
 
 /** A member's status, as reported by that member. */
 export type MemberView = {

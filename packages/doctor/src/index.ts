@@ -18,6 +18,7 @@ export { isLagging } from "./live/performance.ts";
 export {
   alarmText,
   blankReading,
+  type Limit,
   type ListedMember,
   type MemberStatus,
   type Reading,
