@@ -17,6 +17,7 @@ import {
   admitInquiry,
   causeNumber,
   type InquiryPolicy,
+  type RefusalCauseName,
   remedyOf,
   withUpgradePath,
 } from "../connections/admission.ts";
@@ -320,14 +321,7 @@ class PendingConnection {
     });
     // End the socket rather than destroy it: unread input from the peer would reset the connection and lose the
     // refusal.
-    socket.end(
-      encodeHandshake({
-        kind: "refusal",
-        cause: causeNumber(cause),
-        detail: withUpgradePath(cause, detail),
-        code,
-      }),
-    );
+    socket.end(encodeRefusal(cause, detail, code));
   }
 
   /** The admission rules that apply to members and inquirers alike. */
@@ -396,14 +390,7 @@ class PendingConnection {
     }
     const { cause, detail, code } = outcome;
     this.environment.emit({ kind: "inquiry-refused", address, text: detail });
-    socket.end(
-      encodeHandshake({
-        kind: "refusal",
-        cause: causeNumber(cause),
-        detail: withUpgradePath(cause, detail),
-        code,
-      }),
-    );
+    socket.end(encodeRefusal(cause, detail, code));
   }
 
   private welcome(socket: Socket, hello: Hello, version: number): void {
@@ -421,4 +408,9 @@ class PendingConnection {
     emit({ kind: "connected", ...identity, lane: laneName(hello.lane) });
     this.handlers.onAdmitted(new Connection(socket, identity, limits, clock), hello, new Uint8Array(0));
   }
+}
+
+function encodeRefusal(cause: RefusalCauseName, text: string, code: string | undefined): Uint8Array {
+  const detail = withUpgradePath(cause, text);
+  return encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail, code });
 }
