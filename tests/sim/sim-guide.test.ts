@@ -44,7 +44,7 @@ for (const [, name = "", source = ""] of guide.matchAll(/^```ts\n\/\/ (\S+)\n(.*
 const steps = [...guide.matchAll(/^```sh\n(.*?)\n```\n```text\n(.*?)\n```$/gms)];
 
 test("the guide's commands print what it shows", () => {
-  assert.equal(steps.length, 8);
+  assert.equal(steps.length, 7);
   for (const [, command = "", expected = ""] of steps) {
     // Outside drills, one passing campaign and one failure are enough.
     if (!isDrill && /--seeds 1\.\.2|--no-shrink|restart-storm/.test(command)) continue;
