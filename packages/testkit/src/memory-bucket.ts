@@ -57,6 +57,7 @@ export class MemoryBucket {
           [...objects.keys()].filter((key) => key.startsWith(`${folder}/`) && key > after).sort(),
         ),
       delete: (key) => send("delete", key, () => void objects.delete(key)),
+      limitSilence: () => undefined,
     };
   }
 }

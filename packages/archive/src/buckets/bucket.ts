@@ -23,6 +23,6 @@ export type Bucket = {
   list(folder: string, after?: string): Promise<readonly string[]>;
   /** Does nothing if there is no such object. */
   delete(key: string): Promise<void>;
-  /** Until one has failed, small requests fail after this many milliseconds without traffic, including those in progress. @internal */
-  limitSilence?(silenceMs: number): void;
+  /** Makes small requests fail after this many milliseconds without traffic, including those in progress, until one has failed. @internal */
+  limitSilence(silenceMs: number): void;
 };

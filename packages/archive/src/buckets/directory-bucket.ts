@@ -81,6 +81,9 @@ export class DirectoryBucket implements Bucket {
     });
   }
 
+  /** A file operation cannot be abandoned. */
+  limitSilence(): void {}
+
   /** `Disk.createDirectory` also creates the parents, and so would replace a volume that has just gone away. */
   private async createFolder(path: string): Promise<void> {
     const { disk } = this.host;

@@ -294,7 +294,7 @@ export class Archiver {
     this.isStopping = true;
     this.cancelTick();
     // One request that stalls must leave time for another attempt.
-    objects.bucket.limitSilence?.(0.4 * stopMs);
+    objects.bucket.limitSilence(0.4 * stopMs);
     const timeout = pause(host.clock, stopMs, ended.signal);
     const { isSidelined } = this.watch;
     const isLate =
