@@ -39,6 +39,7 @@ function memorySockets(listeners: Listeners): Sockets {
       listeners.get(`${host}:${port}`)?.emit("connection", far);
       return near as Socket;
     },
+    lookUp: async (host) => [host],
     createServer() {
       let place = "";
       const server = Object.assign(new EventEmitter(), {

@@ -14,8 +14,8 @@ export type Destination = HostPort & { readonly ips?: readonly string[] };
 export type Sockets = {
   /** Begins to connect. The socket emits `connect`, after calling `onConnect`, or `error`. */
   connect(to: Destination, onConnect?: () => void): Socket;
-  /** The IP addresses of a host name. Rejects with the code `ENOTFOUND` if it has none. If absent, `connect` resolves names. */
-  lookUp?(host: string): Promise<readonly string[]>;
+  /** The IP addresses of a host name. Rejects with the code `ENOTFOUND` if it has none. */
+  lookUp(host: string): Promise<readonly string[]>;
   /** Creates a server that is not listening yet. */
   createServer(options?: { readonly allowHalfOpen?: boolean; readonly noDelay?: boolean }): Server;
 };

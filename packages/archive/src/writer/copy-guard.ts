@@ -65,7 +65,7 @@ export class CopyGuard {
     const { sockets } = this.context.host;
     const found = addresses.map(async (address) => {
       const { host, port } = parseAddress(address);
-      const ips = (await sockets.lookUp?.(host).catch(() => null)) ?? [];
+      const ips = await sockets.lookUp(host).catch(() => []);
       return [host, ...ips].map((ip) => ({ host: ip, port }));
     });
     return (await Promise.all(found)).flat();

@@ -62,6 +62,7 @@ export class TcpNetwork {
         const { socket } = this.connect(process, ips?.[0] ?? host, port);
         return onConnect === undefined ? socket : socket.once("connect", onConnect);
       },
+      lookUp: async (host) => [host],
       createServer: ({ allowHalfOpen = false } = {}) => this.createServer(process, allowHalfOpen),
     };
   }

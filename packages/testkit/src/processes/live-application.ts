@@ -110,6 +110,7 @@ function gatedSockets(sockets: StoreHost["sockets"], gate: ProcessGate): StoreHo
     );
   return {
     connect: (to, onConnect) => own(sockets.connect(to, onConnect)),
+    lookUp: (host) => sockets.lookUp(host),
     createServer(options) {
       const server = sockets.createServer(options).on("connection", own);
       gate.onDeath(() => server.close());

@@ -2,7 +2,7 @@
  * Dials an address, and returns either a connection with a completed handshake or the reason for the failure.
  */
 
-import type { Socket } from "node:net";
+import { isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { isLoopback } from "@quorate/foundation/loopback";
 import type { NodeId } from "@quorate/raft";
@@ -17,7 +17,7 @@ import { type Lane, laneName } from "../wire/lane.ts";
 import { refusalCauseName, remedyOf } from "./admission.ts";
 import { Connection } from "./connection.ts";
 import type { Environment } from "./environment.ts";
-import { lookUpHost, needsLookUp } from "./host-lookup.ts";
+import { lookUpHost } from "./host-lookup.ts";
 
 export type DialTarget = { readonly peer: NodeId; readonly address: string; readonly lane: Lane };
 
@@ -85,9 +85,9 @@ class Dial {
 
   /** @throws if the address is invalid or cannot be resolved */
   private async connect(): Promise<void> {
-    const { tls, clock, sockets } = this.environment;
+    const { tls, clock } = this.environment;
     const named = parseAddress(this.target.address);
-    const to = needsLookUp(sockets, named.host) ? await this.lookUp(named) : named;
+    const to = isIP(named.host) === 0 ? await this.lookUp(named) : named;
     if (this.settled) return;
     this.beganAtMs = clock.now();
     this.awaitConnection();

@@ -17,17 +17,12 @@ type Entry = { known: readonly string[] | null; pending: Promise<readonly string
 /** A look-up cannot be cancelled, and occupies a thread of the pool. So all dials of a process share one per host. */
 const entriesBySockets = new WeakMap<Sockets, Map<string, Entry>>();
 
-/** Whether {@link lookUpHost} has anything to do. */
-export function needsLookUp(sockets: Sockets, host: string): sockets is Required<Sockets> {
-  return sockets.lookUp !== undefined && isIP(host) === 0;
-}
-
 /**
  * Adds the host's IP addresses to `to`. While the name server is slow or down, they are those of its last response.
  * @throws the resolver's error
  */
 export async function lookUpHost(sockets: Sockets, clock: Clock, to: HostPort): Promise<Destination> {
-  if (!needsLookUp(sockets, to.host)) return to;
+  if (isIP(to.host) !== 0) return to;
   const entry = entryOf(sockets, to.host);
   entry.pending ??= sockets
     .lookUp(to.host)
