@@ -54,7 +54,7 @@ class Members {
         },
       },
       prober: async () => ({ status: "critical", output: "connection refused", isSilent: true }),
-      journal: { append: () => undefined },
+      journal: { append: () => undefined, reserveIndex: () => undefined, sync: async () => undefined },
     });
     this.nodes.set(id, node);
     return node;

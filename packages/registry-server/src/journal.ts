@@ -40,7 +40,7 @@ export type JournalSettings = {
 
 /** An open journal. */
 export type OpenJournal = {
-  readonly journal: Required<RegistryJournal>;
+  readonly journal: RegistryJournal;
   /** What it held, and when it was last written, in milliseconds since 1970; 0: never. */
   readonly restored: {
     readonly records: readonly RegistryRecord[];
@@ -50,7 +50,7 @@ export type OpenJournal = {
   /** The journal's current contents, including pending records. */
   contents(): OpenJournal["restored"];
   /** The number of times that records were appended. @internal */
-  changes?(): number;
+  changes(): number;
   /** Writes and syncs pending records, and closes the file. */
   close(): Promise<void>;
 };

@@ -82,7 +82,7 @@ export async function openRegistryHost(deps: JournaledHostDeps): Promise<Journal
   return {
     api,
     backup: () => backupChunks(file, storeMember.member.members(), clock),
-    version: () => file.changes?.() ?? 0,
+    version: () => file.changes(),
     stop: async () => {
       await stop();
       await file.close();

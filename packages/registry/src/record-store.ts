@@ -61,7 +61,7 @@ export class RecordStore {
     this.deps = deps;
     this.catalog = new Catalog({ removalsMax: deps.removalsMax });
     this.directory = new Directory(() => this.nowUs());
-    this.indexes = new IndexTable((index) => deps.journal.reserveIndex?.(index));
+    this.indexes = new IndexTable((index) => deps.journal.reserveIndex(index));
   }
 
   /** Calls a listener after every change. The listener may write. */

@@ -34,10 +34,10 @@ export type Prober = (instance: Instance, check: Check) => Promise<ProbeResult>;
 export type RegistryJournal = {
   /** Takes records that changed; `all` returns every record, for when the journal is rewritten. */
   append(records: readonly RegistryRecord[], all: () => Iterable<RegistryRecord>): void;
-  /** Takes an upper bound of the indexes in use, to be restored as `reservedIndex`. Without it, a restart may lower indexes. */
-  reserveIndex?(index: number): void;
-  /** Resolves when everything appended so far is durable, and rejects if it cannot be. Without it, nothing waits for a disk. */
-  sync?(): Promise<void>;
+  /** Takes an upper bound of the indexes in use, to be restored as `reservedIndex`. */
+  reserveIndex(index: number): void;
+  /** Resolves when everything appended so far is durable, and rejects if it cannot be. */
+  sync(): Promise<void>;
 };
 
 /** The dependencies of a {@link RegistryNode}. */

@@ -77,15 +77,14 @@ export class GroupCommit {
   private async commitAll(keys: readonly string[]): Promise<void> {
     const { journal, gossip, timing } = this.deps;
     const [isSynced] = await Promise.all([
-      this.within(timing.syncMs, journal.sync?.()),
+      this.within(timing.syncMs, journal.sync()),
       this.within(timing.replicateMs, gossip.replicate(keys)),
     ]);
     if (!isSynced) throw new Error(`the journal was not synced within ${timing.syncMs / 1000} s`);
   }
 
   /** Whether the work ended in time. */
-  private async within(limitMs: number, work: Promise<void> | undefined): Promise<boolean> {
-    if (work === undefined) return true;
+  private async within(limitMs: number, work: Promise<void>): Promise<boolean> {
     const late = Promise.withResolvers<boolean>();
     const cancel = this.deps.clock.setTimer(() => late.resolve(false), limitMs);
     try {
