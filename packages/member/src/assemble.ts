@@ -6,7 +6,7 @@ import { definiteError } from "@quorate/foundation/member-error";
 import type { StateMachine } from "@quorate/machine";
 import type { NodeId, Random } from "@quorate/raft";
 import type { IsolationMark, RecordFile, Volume } from "@quorate/storage";
-import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
+import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
 import { type Entrance, Newcomer } from "./bootstrap/newcomer.ts";
 import { type MemberClock, nextIteration } from "./clock.ts";
@@ -22,6 +22,7 @@ import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import { sendRemovalNotice } from "./cluster/removal-notice.ts";
+import { type CustomTransport, completeTransport } from "./custom-seams.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./discovery/messages.ts";
 import { type FormingSettings, namesToJoin } from "./discovery/settings.ts";
 import type { SourcedEvent } from "./event.ts";
@@ -125,7 +126,7 @@ export type MemberSeams = {
   readonly wallNow: () => number;
   readonly random: Random;
   /** A transport that has not been started. */
-  readonly transport: Transport;
+  readonly transport: CustomTransport;
   readonly logPlace: LogPlace;
   /** Receives from the owner of the links why members are unreachable. Default: none. */
   readonly troubles?: LinkErrors;
@@ -187,6 +188,7 @@ async function assemble<Result>(
   seams: MemberSeams,
 ): Promise<Member<Result>> {
   const { forming = null, life } = seams;
+  const transport = completeTransport(seams.transport);
   const token = settings.token ?? "quorate";
   const derivedId = memberIdOf(token, settings.name);
   const id = seams.id ?? settings.id ?? derivedId;
@@ -200,7 +202,7 @@ async function assemble<Result>(
   const gate = new Gate();
   const { promise: failed, resolve: reportFailure } = Promise.withResolvers<Error>();
   const outcome = Promise.withResolvers<MemberOutcome>();
-  seams.transport.start(gate.handlers());
+  transport.start(gate.handlers());
   let log: MemberLog | null = null;
   try {
     throwIfAborted(settings.signal, "it had not begun");
@@ -222,13 +224,13 @@ async function assemble<Result>(
     const mark = seams.isolationMark ?? forgetfulMark();
     const isIsolated = await mark.isSet();
     // Before it can be taken for one of them.
-    if (isIsolated) seams.transport.isolate(true);
-    seams.transport.setPeers(addressesOf(infos, id));
+    if (isIsolated) transport.isolate(true);
+    transport.setPeers(addressesOf(infos, id));
     const nonce = seams.random.below(Number.MAX_SAFE_INTEGER);
     const { foundsLocked = false, foundingRefusal: refusal = null } = settings;
     const bootstrap = new Bootstrap({
       self: id,
-      transport: seams.transport,
+      transport,
       clock: seams.clock,
       nonce,
       listed: infos,
@@ -314,7 +316,7 @@ async function assemble<Result>(
       clock: seams.clock,
       random: seams.random,
       nonce,
-      transport: seams.transport,
+      transport,
       log,
       linkErrors: seams.troubles ?? new LinkErrors(),
       advertised: seams.advertised ?? null,
@@ -367,7 +369,7 @@ async function assemble<Result>(
       isDamaged: () => damage.isStopping,
       holds: recovery,
     });
-    tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));
+    tracer?.attach(id, (peer, type, bytes) => transport.note(peer, type, bytes));
     const server = new PeerServer(
       engine,
       seams.wallNow,

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import type { Transport } from "@quorate/transport";
+import type { MemberSeams } from "../src/index.ts";
 
 const names = ["a", "b", "c"] as const;
 
@@ -317,7 +317,7 @@ test("a custom transport that predates the field clusterIncarnation still carrie
 });
 
 /** A custom transport that delivers `vote`, and does not know `clusterIncarnation`. */
-function olderTransport(inner: Transport): Transport {
+function olderTransport(inner: MemberSeams["transport"]): MemberSeams["transport"] {
   return {
     start: (handlers) =>
       inner.start({

@@ -113,10 +113,8 @@ export type Transport = {
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void;
   /** Sets the other members. Links to members that are not listed are closed; an entry for this member is ignored. */
   setPeers(peers: PeerAddresses): void;
-  /** Dials a known peer at the addresses where it was just found, unless it is connected. Absent in transports whose members cannot move. */
-  locate?(peer: NodeId, addresses: readonly string[]): void;
-  /** The addresses at which a peer is dialed now. Absent where `locate` is. */
-  addressesOf?(peer: NodeId): readonly string[];
+  /** The addresses at which a peer is dialed now. Empty if the peer is unknown, or the transport dials nobody. */
+  addressesOf(peer: NodeId): readonly string[];
   /**
    * Marks a member as permanently removed: its links are closed, and its connections are refused from now on. This
    * cannot be undone for an ID.
@@ -124,9 +122,9 @@ export type Transport = {
   tombstone(peer: NodeId): void;
   /**
    * Declares that this cluster replaced one that lost its majority. Members of that cluster are refused as removed, and
-   * so learn that they must stop. Absent in transports that other clusters cannot reach.
+   * so learn that they must stop.
    */
-  renounce?(clusterId: bigint): void;
+  renounce(clusterId: bigint): void;
   /**
    * Sends a request to a peer. `kind` is a small number whose meaning the members agree on. `bytes` must not be
    * modified until the response arrives.
@@ -140,9 +138,9 @@ export type Transport = {
   stats(peer: NodeId): PeerStats | null;
   /**
    * Begins a rest of the member, whose `timers` then drive the pings; null ends it. Meanwhile each peer is heard at least every 1.5 s,
-   * and no link is closed for silence, because the member ends its rest first. Optional. @internal
+   * and no link is closed for silence, because the member ends its rest first. @internal
    */
-  rest?(timers: Pick<Clock, "setTimer"> | null): void;
+  rest(timers: Pick<Clock, "setTimer"> | null): void;
   /** Partitions this member from its peers in both directions, or reconnects it. */
   isolate(on: boolean): void;
   /**

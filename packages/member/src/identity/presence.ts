@@ -129,7 +129,7 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
   const contacts = transport
     .peers()
     .filter((peer) => conditions.health(peer) === "alive")
-    .flatMap((peer) => transport.addressesOf?.(peer).slice(0, 1) ?? []);
+    .flatMap((peer) => transport.addressesOf(peer).slice(0, 1));
   const known =
     roster.get(question.id) ??
     roster.list().find(({ addresses }) => addresses.some((one) => question.at.includes(one)));

@@ -28,7 +28,7 @@ export class PeerLinks {
    */
   follow(): void {
     const { replica, transport, id, clock } = this.loop;
-    for (const former of replica.roster.formerClusters) transport.renounce?.(former);
+    for (const former of replica.roster.formerClusters) transport.renounce(former);
     const peers = new Map<NodeId, readonly string[]>();
     const owned = new Set<string>();
     for (const member of replica.roster.list()) {

@@ -149,7 +149,7 @@ export class Rest {
     const { loop, timers } = this;
     const nowMs = loop.clock.now();
     this.isResting = isResting;
-    loop.transport.rest?.(isResting ? this : null);
+    loop.transport.rest(isResting ? this : null);
     if (!isResting) {
       this.endedAtMs = nowMs;
       for (const timer of timers)

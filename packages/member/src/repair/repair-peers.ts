@@ -7,6 +7,7 @@ import type { Message, NodeId } from "@quorate/raft";
 import type { DamagedLog } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import type { MemberSeams } from "../assemble.ts";
+import { completeTransport } from "../custom-seams.ts";
 import { decodeQuestion, encodeMessage } from "../discovery/messages.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { Roster } from "../replica/roster.ts";
@@ -57,7 +58,8 @@ export class RepairPeers {
 
   constructor(deps: RepairPeersDeps) {
     const { seams, log, incarnation, electionMs: promiseMs } = deps;
-    const { transport, clock } = seams;
+    const { clock } = seams;
+    const transport = completeTransport(seams.transport);
     this.deps = deps;
     this.addresses = new Map(deps.addresses);
     this.incarnation = incarnation;

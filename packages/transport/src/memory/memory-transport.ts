@@ -142,6 +142,13 @@ export class MemoryTransport implements Transport, LinkReceiver {
     }
   }
 
+  addressesOf(): readonly string[] {
+    return [];
+  }
+
+  /** No other cluster is on this network. */
+  renounce(): void {}
+
   tombstone(id: NodeId): void {
     this.tombstones.add(id);
     this.removePeer(id, "the member was removed from the cluster");

@@ -247,6 +247,7 @@ export class TcpTransport implements Transport {
     }
   }
 
+  /** Dials a known peer at the addresses where it was just found, unless it is connected. */
   locate(id: NodeId, addresses: readonly string[]): void {
     const peer = this.peersById.get(id);
     if (peer === undefined || this.isolated || peer.holder !== null) return;
