@@ -22,7 +22,7 @@ import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import { sendRemovalNotice } from "./cluster/removal-notice.ts";
-import { type CustomTransport, completeTransport } from "./custom-seams.ts";
+import { type CustomTransport, completeLog, completeTransport } from "./custom-seams.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./discovery/messages.ts";
 import { type FormingSettings, namesToJoin } from "./discovery/settings.ts";
 import type { SourcedEvent } from "./event.ts";
@@ -36,7 +36,7 @@ import { LinkErrors } from "./loop/link-errors.ts";
 import { Scrubber } from "./loop/scrubber.ts";
 import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
 import { Member } from "./member.ts";
-import type { LogPlace, MemberLog } from "./member-log.ts";
+import type { CompleteLog, LogPlace, MemberLog } from "./member-log.ts";
 import { completeLimits, type MemberLimits } from "./options.ts";
 import { requestKind } from "./peer-requests.ts";
 import { DamageWatch, type RepairSeams } from "./repair/damage-watch.ts";
@@ -203,7 +203,7 @@ async function assemble<Result>(
   const { promise: failed, resolve: reportFailure } = Promise.withResolvers<Error>();
   const outcome = Promise.withResolvers<MemberOutcome>();
   transport.start(gate.handlers());
-  let log: MemberLog | null = null;
+  let log: CompleteLog | null = null;
   try {
     throwIfAborted(settings.signal, "it had not begun");
     if (forming === null && namesToJoin(settings.join) !== null)
@@ -423,10 +423,11 @@ async function openLog<Result>(
   bootstrap: Bootstrap,
   gate: Gate,
   onWaiting: (step: Decision) => void,
-): Promise<{ readonly log: MemberLog; readonly incarnation: number | null; readonly isNew: boolean }> {
+): Promise<{ readonly log: CompleteLog; readonly incarnation: number | null; readonly isNew: boolean }> {
   const { logPlace: place, life } = seams;
   const log = await place.open();
-  if (log !== null && (join === true || !isUntouched(log))) return { log, incarnation: null, isNew: false };
+  if (log !== null && (join === true || !isUntouched(log)))
+    return { log: completeLog(log), incarnation: null, isNew: false };
   try {
     if (origin === undefined) checkNewMember(stateMachine);
     else checkOrigin(stateMachine.durable ?? null, origin);
@@ -443,7 +444,7 @@ async function openLog<Result>(
       if (refusal !== undefined && empty?.next().kind === "found") throw definiteError("refused", refusal);
       return incarnation;
     });
-    return { log: log ?? (await place.create()), incarnation: found, isNew: true };
+    return { log: completeLog(log ?? (await place.create())), incarnation: found, isNew: true };
   } catch (error) {
     await log?.close();
     throw error;
@@ -467,7 +468,7 @@ async function openOrEnter<Result>(
   const log = await logPlace.open();
   const isEntering = promises && decodePromises(promises).id === id;
   if (log !== null && !(isEntering && isUntouched(log)))
-    return { log, incarnation: null, isNew: false, founders: null, isLocked: false };
+    return { log: completeLog(log), incarnation: null, isNew: false, founders: null, isLocked: false };
   await log?.close();
   checkNewMember(stateMachine);
   gate.noteNewcomer(newcomer);
@@ -475,7 +476,7 @@ async function openOrEnter<Result>(
   const members = "founders" in entrance ? entrance.founders : entrance.members;
   transport.setPeers(new Map(members.map((member) => [member.id, member.addresses])));
   return {
-    log: (await logPlace.open()) ?? (await logPlace.create()),
+    log: completeLog((await logPlace.open()) ?? (await logPlace.create())),
     incarnation: entrance.incarnation,
     isNew: true,
     founders:

@@ -3,11 +3,21 @@
  */
 
 import type { Transport } from "@quorate/transport";
+import type { CompleteLog, LogMaintenance, MemberLog } from "./member-log.ts";
 
 const transportDefaults: Pick<Transport, "addressesOf" | "renounce" | "rest"> = {
   addressesOf: () => [],
   renounce: () => undefined,
   rest: () => undefined,
+};
+
+const logDefaults: LogMaintenance = {
+  scrub: () => [],
+  measure: () => ({ roomBytes: Number.POSITIVE_INFINITY, owedBytes: 0 }),
+  removableBytes: () => 0,
+  shrink: async () => undefined,
+  snapshotBytes: () => 0,
+  pruneSnapshots: async () => false,
 };
 
 /** A transport that may leave out the methods which only a self-managing or resting cluster needs. */
@@ -19,6 +29,10 @@ export type CustomTransport = Omit<Transport, keyof typeof transportDefaults> &
 
 export function completeTransport(transport: CustomTransport): Transport {
   return withDefaults(transport, transportDefaults);
+}
+
+export function completeLog(log: MemberLog): CompleteLog {
+  return withDefaults(log, logDefaults);
 }
 
 /** Returns a complete seam unchanged. Any other is wrapped, not copied, because it may have getters and private fields. */

@@ -21,15 +21,16 @@ export type MemberLog = Pick<
   | "read"
   | "close"
 > &
-  Partial<
-    Pick<
-      LogStore,
-      "scrub" | "volume" | "measure" | "removableBytes" | "shrink" | "snapshotBytes" | "pruneSnapshots"
-    >
-  > & {
-    /** @internal */
-    freeBytes?(): number;
-  };
+  Partial<LogMaintenance & Pick<LogStore, "volume">>;
+
+/** The methods that check a log's files and manage their space. */
+export type LogMaintenance = Pick<
+  LogStore,
+  "scrub" | "measure" | "removableBytes" | "shrink" | "snapshotBytes" | "pruneSnapshots"
+>;
+
+/** A log inside a member, which has every method. @internal */
+export type CompleteLog = MemberLog & LogMaintenance;
 
 /** The location of a member's log, which opens an existing log or creates a new one. */
 export type LogPlace = {

@@ -267,11 +267,6 @@ export class LogStore {
     return this.deps.index.bytesFrom(index, this.deps.segments.bytesOf);
   }
 
-  /** The free bytes of the log's volume; infinite if they are unknown. @internal */
-  freeBytes(): number {
-    return this.volume?.availableBytes() ?? Number.POSITIVE_INFINITY;
-  }
-
   /**
    * `roomBytes` can be appended before only the log's reserve is left. `owedBytes` is what the next segment will take of the free space.
    * It costs a system call. @internal

@@ -20,7 +20,7 @@
 import { definiteError } from "@quorate/foundation/member-error";
 import type { StateMachine } from "@quorate/machine";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import { rescueRequester } from "../migrations.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
@@ -72,7 +72,7 @@ const pageBytes = 1024 * 1024;
 const bufferedBytesMax = 64 * 1024 * 1024;
 
 /** Inspects a survivor's log without changing it. */
-export async function survey<Result>(log: MemberLog, machine: StateMachine<Result>): Promise<Survey> {
+export async function survey<Result>(log: CompleteLog, machine: StateMachine<Result>): Promise<Survey> {
   const replica = new Replica<Result>(machine, 1);
   if (replica.durable === null) {
     await loadSnapshot(replica, log);
@@ -103,8 +103,8 @@ export function better(one: Survey, other: Survey): Survey {
  * @throws MemberError `invalid` if `source` has no state; StateMachineError, StorageError
  */
 export async function rescue<Result>(
-  source: MemberLog,
-  target: MemberLog,
+  source: CompleteLog,
+  target: CompleteLog,
   machine: StateMachine<Result>,
   self: NewMember & Pick<MemberInfo, "name">,
   sessionsMax: number,
@@ -145,7 +145,7 @@ export async function rescue<Result>(
   return { ...found, index, newTerm, digest: replica.digest() };
 }
 
-async function loadSnapshot<Result>(replica: Replica<Result>, log: MemberLog): Promise<void> {
+async function loadSnapshot<Result>(replica: Replica<Result>, log: CompleteLog): Promise<void> {
   if (latestSnapshot(log).metadata.index === 0 || !(await loadReplica(replica, log))) throw nothingThere();
 }
 
@@ -154,7 +154,7 @@ function nothingThere(): Error {
 }
 
 /** Takes the members from the machine's disk or from the snapshot, whichever is later. */
-async function adoptHead<Result>(replica: Replica<Result>, log: MemberLog): Promise<void> {
+async function adoptHead<Result>(replica: Replica<Result>, log: CompleteLog): Promise<void> {
   const snapshot = latestSnapshot(log);
   if (snapshot.metadata.index === 0) throw nothingThere();
   if ((replica.durable?.appliedIndex ?? 0) >= snapshot.metadata.index && replica.resume()) return;
@@ -163,7 +163,7 @@ async function adoptHead<Result>(replica: Replica<Result>, log: MemberLog): Prom
   replica.beginAt(index, term);
 }
 
-function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Survey {
+function describe<Result>({ storage }: CompleteLog, replica: Replica<Result>): Survey {
   const { hardState } = storage.initialState();
   const lastIndex = storage.lastIndex();
   const lastTerm = storage.term(lastIndex);
@@ -182,7 +182,7 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
 /** Applies every entry after the snapshot. Of membership changes, only the member data and the autopilot's settings are used. */
 async function applyAll<Result>(
   replica: Replica<Result>,
-  log: MemberLog,
+  log: CompleteLog,
   waitingBytesMax: number,
 ): Promise<void> {
   for (const entries of entriesAfter(replica.applied, log)) {
@@ -193,7 +193,7 @@ async function applyAll<Result>(
   }
 }
 
-function* entriesAfter(index: number, { storage }: MemberLog): Generator<readonly Entry[], void, void> {
+function* entriesAfter(index: number, { storage }: CompleteLog): Generator<readonly Entry[], void, void> {
   const end = storage.lastIndex() + 1;
   for (let next = index + 1; next < end; ) {
     const entries = storage.entries(next, end, pageBytes);

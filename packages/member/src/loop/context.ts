@@ -6,7 +6,7 @@ import type { NodeId, Outcome, Random, RawNode } from "@quorate/raft";
 import type { Transport } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { EventSink, MemberEvent } from "../event.ts";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import type { MemberLimits } from "../options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { TickTiming } from "../timing.ts";
@@ -20,7 +20,7 @@ type Environment = {
   /** Distinguishes this run of the member from all others. */
   readonly nonce: number;
   readonly transport: Transport;
-  readonly log: MemberLog;
+  readonly log: CompleteLog;
   readonly linkErrors: LinkErrors;
   /** The addresses that this member advertises; null if unknown. */
   readonly advertised: readonly string[] | null;

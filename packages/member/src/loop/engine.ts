@@ -26,7 +26,7 @@ import type { Transport } from "@quorate/transport";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import type { MemberLimits } from "../options.ts";
 import type { Replica } from "../replica/replica.ts";
 import { describeMember } from "../replica/roster.ts";
@@ -75,7 +75,7 @@ export class Engine implements LoopContext {
   readonly clock: MemberClock;
   readonly nonce: number;
   readonly transport: Transport;
-  readonly log: MemberLog;
+  readonly log: CompleteLog;
   readonly linkErrors: LinkErrors;
   readonly advertised: readonly string[] | null;
   readonly followsMoves: boolean;

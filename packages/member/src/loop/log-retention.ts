@@ -66,7 +66,7 @@ export class LogRetention {
   /** Whether the log takes more than its share of the volume, and a compaction would remove a file. */
   isUrgent(): boolean {
     if (this.logBytes <= this.unneededBytesMax(this.spaceBytes())) return false;
-    return (this.loop.log.removableBytes?.(this.cutIndex(null)) ?? 0) > 0;
+    return this.loop.log.removableBytes(this.cutIndex(null)) > 0;
   }
 
   /** The most that is kept in case somebody needs it. */

@@ -118,7 +118,7 @@ export class Room {
     const { clock, log, node } = this.loop;
     const pendingBytes = this.pendingBytes();
     // The log cannot use the database's free pages, so it is compacted while it has room for the writes that are on their way.
-    const logMarginBytes = Math.min(this.reserveBytes, log.removableBytes?.(node.lastIndex) ?? 0);
+    const logMarginBytes = Math.min(this.reserveBytes, log.removableBytes(node.lastIndex));
     const bytes = this.roomAfter(pendingBytes, logMarginBytes);
     this.measured = { bytes, atMs: clock.now(), lastIndex: node.lastIndex };
     // Small commits let the log and the history be compacted before they take the room.
@@ -219,7 +219,7 @@ export class Room {
   private roomAfter(pendingBytes: number, logMarginBytes = 0): number {
     const { state } = this;
     const { log } = this.loop;
-    const { roomBytes = Number.POSITIVE_INFINITY, owedBytes = 0 } = log.measure?.() ?? {};
+    const { roomBytes, owedBytes } = log.measure();
     if (state === null) return roomBytes;
     const availableBytes = state.volume.availableBytes();
     const takenBytes = pendingBytes + (state.volume === log.volume ? owedBytes : 0);
@@ -237,7 +237,7 @@ export class Room {
     const all = [
       commit,
       () => steps.trim(false),
-      () => log.shrink?.().catch((error: unknown) => loop.fail("the log could not be written", error)),
+      () => log.shrink().catch((error: unknown) => loop.fail("the log could not be written", error)),
       async () => (follower.needsLog = await steps.trim(true)),
       () => this.state?.shrink(),
       commit,

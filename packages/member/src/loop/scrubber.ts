@@ -42,10 +42,7 @@ export class Scrubber {
     if (nowMs < this.dueAtMs || this.step !== null) return;
     const { log, replica } = this.loop;
     const round = (this.round ??= {
-      scans: [
-        ...(log.scrub?.() ?? []),
-        ...(replica.durable?.scrub === undefined ? [] : [replica.durable.scrub()]),
-      ],
+      scans: [...log.scrub(), ...(replica.durable?.scrub === undefined ? [] : [replica.durable.scrub()])],
       startedAtMs: nowMs,
       bytes: 0,
       damaged: 0,

@@ -4,14 +4,14 @@
 
 import { DiskError, StorageError, type Volume, type VolumeClaim } from "@quorate/storage";
 import type { SnapshotOffer, SnapshotWriter } from "@quorate/transport";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import type { StateVolume } from "./room.ts";
 
 const mebibyte = 1024 * 1024;
 
 /** What {@link receiveSnapshot} works with. */
 export type IntakeDeps = {
-  readonly log: MemberLog;
+  readonly log: CompleteLog;
   readonly state: StateVolume | null;
   /** Deletes the log that the snapshot would replace, as far as the state on disk covers it. Never rejects. */
   dropLog(): Promise<void>;
@@ -65,7 +65,7 @@ export async function receiveSnapshot(deps: IntakeDeps, offer: SnapshotOffer): P
  * get its room back.
  */
 async function claimRoom(deps: IntakeDeps, volume: Volume, offer: SnapshotOffer): Promise<VolumeClaim[]> {
-  const steps = [() => deps.log.pruneSnapshots?.(offer.snapshot.metadata), () => deps.dropLog()];
+  const steps = [() => deps.log.pruneSnapshots(offer.snapshot.metadata), () => deps.dropLog()];
   for (const step of steps) {
     try {
       return claimNow(deps, volume, offer);
@@ -87,10 +87,7 @@ function claimNow(
   reserve: "leave" | "borrow" = "leave",
 ): VolumeClaim[] {
   const task = `a snapshot of ${mebibytes(offer.totalBytes)}`;
-  const fileBytes = Math.max(
-    0,
-    offer.totalBytes - (log.snapshotBytes?.(offer.snapshot.metadata, "partial") ?? 0),
-  );
+  const fileBytes = Math.max(0, offer.totalBytes - log.snapshotBytes(offer.snapshot.metadata, "partial"));
   // If need be, the old state is deleted before the new one is written, so every page of the database counts as free.
   const stateBytes = state === null ? 0 : Math.max(0, offer.totalBytes - state.fileBytes());
   if (state === null || state.volume === volume)

@@ -111,7 +111,7 @@ export class Snapshotter {
   private get isFileLarge(): boolean {
     const { log } = this.loop;
     const latest = log.storage.snapshot();
-    return typeof latest !== "string" && (log.snapshotBytes?.(latest.metadata, "whole") ?? 0) > largeBytes;
+    return typeof latest !== "string" && log.snapshotBytes(latest.metadata, "whole") > largeBytes;
   }
 
   /** Index of the latest membership change. */
@@ -240,7 +240,7 @@ export class Snapshotter {
     const dropLog = async (): Promise<void> => {
       await this.trim(true, offer.snapshot.metadata);
       if (loop.isRunning)
-        await loop.log.shrink?.().catch((error: unknown) => loop.fail("the log could not be written", error));
+        await loop.log.shrink().catch((error: unknown) => loop.fail("the log could not be written", error));
       await this.trim(true, offer.snapshot.metadata);
     };
     return receiveSnapshot({ log: loop.log, state: this.around.stateVolume(), dropLog }, offer);
@@ -369,7 +369,7 @@ export class Snapshotter {
     if (place === null || this.isStopping || !this.loop.isRunning) return false;
     if (keepsNothing) this.fullUntilMs = 0;
     if (this.keptFrom(clock.now()) !== null) return true;
-    const removable = (index: number): number => log.removableBytes?.(index) ?? 0;
+    const removable = (index: number): number => log.removableBytes(index);
     const upTo = this.retention.cutIndex(this.views.keptFrom, keepsNothing);
     const isHeldUp = removable(place.index) > removable(upTo);
     // What the latest snapshot covers goes first, because a new one needs room.
@@ -386,7 +386,7 @@ export class Snapshotter {
   /** Deletes older and partial snapshots. Resolves to whether there were any. Never rejects. */
   private async prune(spared: Snapshot["metadata"] | null): Promise<boolean> {
     try {
-      return (await this.loop.log.pruneSnapshots?.(spared)) === true;
+      return await this.loop.log.pruneSnapshots(spared);
     } catch (error) {
       if (this.loop.isRunning) this.loop.fail("a snapshot could not be deleted", error);
       return false;

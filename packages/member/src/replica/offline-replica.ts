@@ -4,7 +4,7 @@
 
 import type { DurableState, StateMachine } from "@quorate/machine";
 import { type Entry, EntryType } from "@quorate/raft";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import { memberLimitsDefault } from "../options.ts";
 import { flushed, makeFirstState } from "./first-state.ts";
 import { Replica } from "./replica.ts";
@@ -54,7 +54,7 @@ export class OfflineReplica {
 
   /** Makes the state the first of a new one-member cluster, whose log is empty and begins in `term`. Sessions end. */
   async writeFirstState(
-    log: MemberLog,
+    log: CompleteLog,
     self: NewMember & Pick<MemberInfo, "name">,
     incarnation: number,
     term: number,

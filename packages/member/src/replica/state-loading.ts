@@ -7,7 +7,7 @@ import { isCausedBy } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { DurableState, PacedWriter, StateMachine } from "@quorate/machine";
 import type { Snapshot } from "@quorate/raft";
-import type { MemberLog } from "../member-log.ts";
+import type { CompleteLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
 import { type Head, HeadSplitter } from "./replica-head.ts";
 
@@ -21,7 +21,7 @@ const pieceBytes = 64 * 1024;
  */
 export async function loadReplica(
   replica: Replica<unknown>,
-  log: MemberLog,
+  log: CompleteLog,
   pause: () => Promise<void> = () => Promise.resolve(),
   onDisk = (restore: (untilRetry?: StoredSnapshot["untilRetry"]) => Promise<number>): Promise<number> =>
     restore(),
@@ -44,12 +44,12 @@ export async function loadReplica(
 }
 
 /** Whether the log continues from the state's last entry. */
-function isCovered({ appliedIndex }: DurableState, { storage }: MemberLog): boolean {
+function isCovered({ appliedIndex }: DurableState, { storage }: CompleteLog): boolean {
   return appliedIndex >= storage.firstIndex() - 1;
 }
 
 /** @throws MemberError if the state is of entries that the log does not have, or has otherwise */
-function checkAgainstLog(durable: DurableState, log: MemberLog): void {
+function checkAgainstLog(durable: DurableState, log: CompleteLog): void {
   const { appliedIndex, appliedTerm } = durable;
   const last = log.storage.lastIndex();
   if (appliedIndex > last) {
@@ -89,7 +89,7 @@ export function checkNewMember({ durable }: StateMachine): void {
 }
 
 /** @throws MemberError `failed` */
-export function latestSnapshot(log: MemberLog): Snapshot {
+export function latestSnapshot(log: Pick<CompleteLog, "storage">): Snapshot {
   const latest = log.storage.snapshot();
   if (typeof latest === "string")
     throw definiteError("failed", `the latest snapshot cannot be opened: ${latest}`);
@@ -97,7 +97,7 @@ export function latestSnapshot(log: MemberLog): Snapshot {
 }
 
 /** Reads a snapshot's header. @throws StorageError, FormatError */
-export async function readHead(log: MemberLog, snapshot: Snapshot): Promise<Head> {
+export async function readHead(log: CompleteLog, snapshot: Snapshot): Promise<Head> {
   const splitter = new HeadSplitter();
   for await (const chunk of log.read(snapshot)) {
     splitter.take(chunk);
@@ -115,12 +115,12 @@ export async function readHead(log: MemberLog, snapshot: Snapshot): Promise<Head
  */
 export function restoreReplica(
   replica: Replica<unknown>,
-  log: MemberLog,
+  log: CompleteLog,
   snapshot: Snapshot,
   rest: (bytes: number) => Promise<void> = () => Promise.resolve(),
   untilRetry?: StoredSnapshot["untilRetry"],
 ): Promise<number> {
-  const bytes = log.snapshotBytes?.(snapshot.metadata, "whole") ?? 0;
+  const bytes = log.snapshotBytes(snapshot.metadata, "whole");
   return loadChunks(replica, log.read(snapshot), rest, { bytes, untilRetry });
 }
 

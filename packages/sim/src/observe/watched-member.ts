@@ -173,6 +173,8 @@ export function watchLog(log: LogStore, watch: LogWatch): MemberLog {
     },
     bytesFrom: (index) => log.bytesFrom(index),
     volume: log.volume,
+    // Only whole-stack runs scrub the log.
+    scrub: () => [],
     measure: () => log.measure(),
     removableBytes: (index) => log.removableBytes(index),
     shrink: () => log.shrink(),
