@@ -22,6 +22,8 @@ function withoutSync(disk: Disk): Disk {
     lock: (directory) => disk.lock(directory),
     createDirectory: (directory) => disk.createDirectory(directory),
     list: (directory) => disk.list(directory),
+    listAfter: (directory, after) => disk.listAfter(directory, after),
+    publish: async () => null,
     open: async (path, mode) => unsynced(await disk.open(path, mode)),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),

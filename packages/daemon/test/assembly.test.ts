@@ -99,7 +99,7 @@ async function startCluster() {
           clock: seams.clock,
           wallNow: () => seams.clock.now(),
           random: seams.random,
-          disk,
+          disk: disk.attach(),
           sockets,
           startMember: async (_settings, wiring) => ({
             storeMember: await assembleStoreMember(

@@ -26,7 +26,6 @@ class Kit {
   volumeBytes = 2 ** 40;
   readonly volume = Volume.of(
     {
-      freeBytes: () => 0,
       measure: () => ({
         device: "",
         totalBytes: this.volumeBytes,

@@ -32,7 +32,7 @@ const accounts = new WeakMap<object, Map<string, Volume>>();
 export class Volume {
   /** A directory on the volume, for messages. */
   readonly path: string;
-  private readonly disk: Pick<HostDisk, "freeBytes" | "measure">;
+  private readonly disk: Pick<HostDisk, "measure">;
   private readonly uses = new Map<() => number, VolumeUse>();
   /** What a deletion of all keys in the database would write. */
   deletionBytes = (): number => 0;
@@ -65,7 +65,7 @@ export class Volume {
   measure(): VolumeSize {
     const { disk, path } = this;
     try {
-      const size = disk.measure?.(path) ?? { ...unknownSize, freeBytes: disk.freeBytes(path) };
+      const size = disk.measure(path);
       this.totalBytes = size.totalBytes;
       return size;
     } catch {

@@ -86,7 +86,7 @@ async function allocateLockFile(disk: HostDisk, path: string): Promise<void> {
 
 /** LMDB creates its files with modes that let every user read them. Until this call, only their folder protects them. */
 async function makePrivate(disk: HostDisk, path: string): Promise<void> {
-  for (const file of [path, `${path}-lock`]) await disk.makePrivate?.(file);
+  for (const file of [path, `${path}-lock`]) await disk.makePrivate(file);
 }
 
 /** Makes the defragmented copy private before it replaces the database. */

@@ -458,7 +458,7 @@ async function copySurvivor(disk: HostDisk, place: SurvivorPlace, copyDir: strin
   const logDir = logOf(place);
   if ((await readMemberIdentityOn(disk, logDir)) === null)
     throw definiteError("invalid", `${logDir} contains no member log: there is nothing to rescue`);
-  const lock = await (disk.lockToRead?.(logDir) ?? disk.lock(logDir));
+  const lock = await disk.lockToRead(logDir);
   try {
     await disk.createDirectory(pathsOf(copyDir).logDir);
     for (const name of await disk.list(logDir))

@@ -63,9 +63,7 @@ export class DirectoryBucket implements Bucket {
     return this.inTurn(async () => {
       const { disk } = this.host;
       const path = joinPath(this.name, folder);
-      const names = await unlessMissing(
-        disk.listAfter?.(path, after.slice(folder.length + 1)) ?? disk.list(path),
-      );
+      const names = await unlessMissing(disk.listAfter(path, after.slice(folder.length + 1)));
       if (names === null) await this.checkParent();
       return (names ?? [])
         .map((name) => `${folder}/${name}`)

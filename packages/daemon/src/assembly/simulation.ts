@@ -39,7 +39,8 @@ export {
 } from "./assemble-server.ts";
 
 /** What a simulation provides for one incarnation of a server. */
-export type SimulatedHost = Pick<ServerSeams, "clock" | "wallNow" | "random" | "disk" | "startMember"> & {
+export type SimulatedHost = Pick<ServerSeams, "clock" | "wallNow" | "random" | "startMember"> & {
+  readonly disk: HostDisk;
   readonly sockets: Sockets;
 };
 
@@ -88,9 +89,7 @@ export function simulatedSeams(host: SimulatedHost): ServerSeams {
     openPasswords: () => inlinePasswords(clock, fillRandom),
     keyStore: keyStoreOn(disk),
     backupFiles: backupFilesOn(disk),
-    // A disk that cannot measure itself is a volume of unknown size.
-    volumeOf: (path) =>
-      Volume.of("measure" in disk ? (disk as HostDisk) : { freeBytes: () => Infinity }, path),
+    volumeOf: (path) => Volume.of(disk, path),
     simulatedSockets: sockets,
     interfaceAddresses: () => [],
     loadConsul: async () => ConsulServer,

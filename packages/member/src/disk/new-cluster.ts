@@ -50,7 +50,7 @@ export async function rescueDiskMember(
   return makeDirectory(disk, settings.newDataDir, async (draftDir) => {
     const draft = new DataPaths({ dataDir: draftDir });
     const logCopy = join(draftDir, "old-log");
-    const lock = await (disk.lockToRead?.(old.logDir) ?? disk.lock(old.logDir));
+    const lock = await disk.lockToRead(old.logDir);
     try {
       const filter = (path: string): boolean => !/^[\\/](?:lock$|\._lock\.|(?:removed|damaged)-)/.test(path);
       for (const [from, to] of [

@@ -141,14 +141,11 @@ export class DataDirectory {
    */
   async makePrivate(): Promise<void> {
     const { disk } = this;
-    if (disk.makePrivate === undefined) return;
     const { dataDir, logDir } = this.paths;
-    const paths = logDir === new DataPaths({ dataDir }).logDir ? [logDir] : [];
+    if (logDir === new DataPaths({ dataDir }).logDir) await disk.makePrivate(logDir);
     const folders = dataDir === logDir ? [] : [names.state, names.registry, names.draft];
     for (const directory of new Set([dataDir, logDir]))
-      for (const name of await this.list(directory).catch(() => []))
-        if (logNames.test(name) || folders.includes(name)) paths.push(joinPath(directory, name));
-    for (const path of paths) await disk.makePrivate(path);
+      await disk.makePrivate(directory, (name) => logNames.test(name) || folders.includes(name));
   }
 
   verdictFile(verdict: Verdict): string {

@@ -89,7 +89,7 @@ export type Disk = {
   /** Names of the files in a directory, in order of their names; without the lock's, and without the operating system's own. */
   list(directory: string): Promise<readonly string[]>;
   /** The part of {@link list} after a name. A large directory does not stall the event loop. @internal */
-  listAfter?(directory: string, after: string): Promise<readonly string[]>;
+  listAfter(directory: string, after: string): Promise<readonly string[]>;
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   /** Moves a file in place of whatever has that name. Durable only after `syncDirectory()`. */
   rename(from: string, to: string): Promise<void>;
@@ -101,28 +101,29 @@ export type Disk = {
    * Writes the start of the synced file `from` durably, renames it durably within its directory, and opens it for writing, all without
    * libuv's thread pool. Resolves to null if the caller must take those steps itself. @internal
    */
-  publish?(from: string, header: Uint8Array, to: string): Promise<DiskFile | null>;
+  publish(from: string, header: Uint8Array, to: string): Promise<DiskFile | null>;
 };
 
 /** A file system on which whole data directories can be managed. Here `list` and `rename` apply to directories too. */
 export type HostDisk = Omit<Disk, "createDirectory"> & {
   /** As in {@link Disk}. `mode`: the permissions of a new directory, before the umask. */
   createDirectory(directory: string, mode?: number): Promise<void>;
-  /** As `lock`, but leaves the files of crashed holders in place. Absent on a disk whose locks have no files. */
-  lockToRead?(directory: string): Promise<DiskLock>;
+  /** As `lock`, but leaves the files of crashed holders in place. */
+  lockToRead(directory: string): Promise<DiskLock>;
   /** Copies a file to a name that does not exist. The content is durable at once, the name only after `syncDirectory()`. */
   copyFile(from: string, to: string): Promise<void>;
   /** Removes a file, or a directory with its contents. Does nothing if there is none. */
   removeTree(path: string): Promise<void>;
   /**
    * Takes other users' access to a file, or to a directory and its contents. A group that may write keeps its access: that is how
-   * Kubernetes's `fsGroup` shares a volume. Skips what is missing or cannot be changed. Absent on a disk without permissions.
+   * Kubernetes's `fsGroup` shares a volume. Skips what is missing or cannot be changed.
+   * With `isChosen`, `path` is a directory that keeps its mode, and only the entries with a chosen name are changed.
    */
-  makePrivate?(path: string): Promise<void>;
+  makePrivate(path: string, isChosen?: (name: string) => boolean): Promise<void>;
   /** The free space on the volume that holds `path`, in bytes. */
   freeBytes(path: string): number;
-  /** The volume that holds `path`, or would hold it. Absent on a disk that is one volume of unknown size. @internal */
-  measure?(path: string): VolumeSize;
+  /** The volume that holds `path`, or would hold it. @internal */
+  measure(path: string): VolumeSize;
 };
 
 /** The size of a volume in bytes, and what tells it from others. @internal */

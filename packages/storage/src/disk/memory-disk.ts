@@ -74,9 +74,13 @@ export class MemoryDisk implements Disk, OperationTarget {
     const { life } = this;
     return {
       lock: (directory) => this.lock(directory, life),
+      lockToRead: (directory) => this.lock(directory, life),
       createDirectory: (directory) => this.createDirectory(directory, life),
       list: (directory) => this.list(directory, life),
+      listAfter: (directory, after) => this.listAfter(directory, after, life),
       open: (path, mode) => this.open(path, mode, life),
+      publish: () => this.publish(),
+      makePrivate: async () => undefined,
       rename: (from, to) => this.rename(from, to, life),
       remove: (path) => this.remove(path, life),
       syncDirectory: (directory) => this.syncDirectory(directory, life),
@@ -116,6 +120,16 @@ export class MemoryDisk implements Disk, OperationTarget {
       const names = children.map((path) => path.slice(directory.length + 1));
       return [...this.directory(directory).current.keys(), ...names].toSorted();
     });
+  }
+
+  /** @internal */
+  async listAfter(directory: string, after: string, life: number = this.life): Promise<readonly string[]> {
+    return (await this.list(directory, life)).filter((name) => name > after);
+  }
+
+  /** Leaves the steps to the caller, so that a fault can strike each of them. @internal */
+  async publish(): Promise<null> {
+    return null;
   }
 
   open(path: string, mode: OpenMode, life: number = this.life): Promise<DiskFile> {

@@ -160,8 +160,13 @@ export class NodeDisk implements HostDisk {
   }
 
   /** See {@link HostDisk}. @internal */
-  async makePrivate(path: string): Promise<void> {
+  async makePrivate(path: string, isChosen?: (name: string) => boolean): Promise<void> {
     if (process.platform === "win32") return;
+    if (isChosen !== undefined) {
+      for (const name of await this.list(path).catch(() => []))
+        if (isChosen(name)) await this.makePrivate(joinPath(path, name));
+      return;
+    }
     const stats = await fs.promises.stat(path).catch(() => null);
     if (stats === null) return;
     const excess = stats.mode & ((stats.mode & 0o020) === 0 ? 0o077 : 0o007);

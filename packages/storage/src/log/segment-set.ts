@@ -236,7 +236,7 @@ export class SegmentSet {
     const path = joinPath(directory, spareName);
     const target = joinPath(directory, segmentName(id));
     const header = encodeSegmentHeader({ id, sizeBytes, ...log }, logSeed);
-    let file = sizeBytes === spareBytes && disk.publish ? await disk.publish(path, header, target) : null;
+    let file = sizeBytes === spareBytes ? await disk.publish(path, header, target) : null;
     if (file === null) {
       const draft = wasSpare ? await disk.open(path, "write") : await this.createSpare();
       try {
