@@ -124,7 +124,7 @@ test("a failed commit never appears, and defragmenting shrinks the file", { time
   await machine.settled(machine.host.disk.copyFile(path, "/state/copy"));
   assert.equal((await machine.open("/state/copy")).get(two), undefined);
   assert.ok(backend.sizes().totalBytes > large.length);
-  await machine.settled(Promise.all([backend.defragment?.(), commit(backend, [[two, one]])]));
+  await machine.settled(Promise.all([backend.defragment(), commit(backend, [[two, one]])]));
   assert.ok(Math.max(backend.sizes().totalBytes, machine.disk.memory.contents(path).length) < large.length);
   machine.losePower(0);
   const reopened = await machine.open();

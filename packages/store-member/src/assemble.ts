@@ -110,11 +110,7 @@ export async function assembleStoreMember(
   const { bufferedBytesMax = memberLimitsDefault.bufferedBytesMax } = settings.limits ?? {};
   const pinnedBytes = Math.max(pinnedBytesMin, bufferedBytesMax);
   const tuning = { pinnedBytes, ...tuningWithin(settings.memory), ...seams.storageTuning };
-  const measure = () => ({
-    device: "",
-    totalBytes: Infinity,
-    freeBytes: seams.backend.freeBytes?.() ?? Infinity,
-  });
+  const measure = () => ({ device: "", totalBytes: Infinity, freeBytes: Infinity });
   const volume = seams.volume ?? Volume.of({ measure }, "");
   try {
     const backend = waitingBackend(

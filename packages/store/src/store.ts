@@ -850,7 +850,7 @@ export class Store {
     if (this.defragmenting || this.restoring)
       throw new StoreError("busy", "the store is busy; try again later");
     this.defragmenting = true;
-    return (this.backend.defragment?.() ?? Promise.resolve()).finally(() => {
+    return this.backend.defragment().finally(() => {
       this.defragmenting = false;
       this.flusher?.flushEnded(this.buffer.failure);
     });

@@ -122,6 +122,7 @@ function misdirected(at: number): MemoryBackend {
       const shown = () => (cursor.key && equalBytes(cursor.key, missed.key) ? repeated : cursor);
       return {
         next: () => cursor.next(),
+        skipDeleted: () => cursor.skipDeleted(),
         close: () => cursor.close(),
         get key() {
           return shown().key;

@@ -60,6 +60,7 @@ test("a hash step reads at most one large version of a key", () => {
           if (isThere) bytes += walk.value.length;
           return isThere;
         },
+        skipDeleted: () => walk.skipDeleted(),
         close: () => walk.close(),
       };
     };

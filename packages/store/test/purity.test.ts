@@ -60,7 +60,7 @@ test("the store uses no clock, randomness, timers or promises outside the LMDB b
     assert.doesNotMatch(code, forbidden, name);
     // Giving space back is the owner's errand to the backend, which the store only passes on.
     const waiting = code.replaceAll(
-      /defragment\??\(\): Promise<void>|defragment\?\.\(\) \?\? Promise\.resolve\(\)/g,
+      /defragment\(\): Promise<void>( \{\s+return Promise\.resolve\(\);)?/g,
       "",
     );
     if (!isLmdb(name)) assert.doesNotMatch(waiting, asynchronous, name);

@@ -13,10 +13,14 @@ function smallBackend(commitsLeft: number, code = "full"): Backend & { commitsLe
     commitsLeft,
     isPersistent: true,
     get: (key) => memory.get(key),
+    peek: (key) => memory.peek(key),
     cursor: (low, high, reverse) => memory.cursor(low, high, reverse),
     count: (low, high) => memory.count(low, high),
     pin: () => memory.pin(),
     sizes: () => memory.sizes(),
+    spareBytes: () => memory.spareBytes(),
+    openScratch: () => memory.openScratch(),
+    defragment: () => memory.defragment(),
     commit(changes, done) {
       if (this.commitsLeft-- <= 0) done(failure);
       else memory.commit(changes, done);

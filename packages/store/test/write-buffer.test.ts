@@ -59,6 +59,7 @@ test("write buffer: reads match a sorted array throughout a commit, and pinned v
 function bound(buffer: WriteBuffer): Parameters<typeof walk>[0] {
   return {
     get: (place) => buffer.get(place),
+    peek: (place) => buffer.peek(place),
     cursor: (low, high, reverse) => buffer.cursor(low, high, reverse),
     count: (low, high) => buffer.count(low, high),
   };

@@ -13,9 +13,9 @@ export type Cursor = {
   next(): boolean;
   /**
    * Skips a bounded number of upcoming entries that were deleted but are still in the backend; `key` and `value` stay. Returns
-   * the key of the next such entry, or null if there is none: then `next()` is quick. Absent if it is always quick.
+   * the key of the next such entry, or null if there is none: then `next()` is quick.
    */
-  skipDeleted?(): Uint8Array | null;
+  skipDeleted(): Uint8Array | null;
   /** Gives up a walk before its end. May be called more than once. */
   close(): void;
 };
@@ -23,17 +23,13 @@ export type Cursor = {
 /** Read access to a backend. Neither the backend nor the reader ever changes a returned byte string. */
 export type BackendView = {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** Like `get`, but the result may be overwritten by the next call to this view. Optional; it saves an allocation. */
-  peek?(key: Uint8Array): Uint8Array | undefined;
+  /** Like `get`, but the result may be overwritten by the next call to this view. It saves an allocation. */
+  peek(key: Uint8Array): Uint8Array | undefined;
   /** Walks `[low, high)` up, or down when `reverse`. Null as `high` has no upper end. */
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor;
   /** Number of entries in `[low, high)`. */
   count(low: Uint8Array, high: Uint8Array | null): number;
 };
-
-export function peekAt(view: BackendView, key: Uint8Array): Uint8Array | undefined {
-  return view.peek === undefined ? view.get(key) : view.peek(key);
-}
 
 /** A view that later commits do not change. Must be closed: it may hold back the reuse of space. */
 export type PinnedView = BackendView & { close(): void };
@@ -42,7 +38,7 @@ export type PinnedView = BackendView & { close(): void };
 export function pinnedView(view: BackendView, close: () => void): PinnedView {
   return {
     get: (key) => view.get(key),
-    peek: (key) => peekAt(view, key),
+    peek: (key) => view.peek(key),
     cursor: (low, high, reverse) => view.cursor(low, high, reverse),
     count: (low, high) => view.count(low, high),
     close,
@@ -89,6 +85,7 @@ export type BackendSizes = {
 /** A temporary file. `append` and `read` may throw. @internal */
 export type ScratchFile = {
   append(bytes: Uint8Array): void;
+  /** Fills `bytes` with what one call of `append` wrote at `position`. */
   read(bytes: Uint8Array, position: number): void;
   close(): void;
 };
@@ -122,15 +119,13 @@ export type Backend = BackendView & {
   /** Pins the current committed state. */
   pin(): PinnedView;
   sizes(): BackendSizes;
-  /** The free bytes of its volume; infinite if they are unknown. @internal */
-  freeBytes?(): number;
-  /** The part of them that is neither reserved nor promised to a task. Left out if nothing keeps that account. @internal */
-  spareBytes?(): number;
+  /** The free bytes of the volume that scratch files and their commits may take; infinite if they are unknown. @internal */
+  spareBytes(): number;
   /** Creates a file on that volume, or throws. It is closed with the backend at the latest. @internal */
-  openScratch?(): ScratchFile;
+  openScratch(): ScratchFile;
   /**
    * Returns free space to the file system. Waits for the commit in progress; commits requested meanwhile wait until it
-   * finishes. Reads continue, and pinned views stay valid. Absent in backends with no space to return.
+   * finishes. Reads continue, and pinned views stay valid.
    */
-  defragment?(): Promise<void>;
+  defragment(): Promise<void>;
 };

@@ -14,8 +14,6 @@ export { ChunkPool };
 
 /** Values up to this length are copied into an arena; longer ones stay where they are. */
 const copiedBytesMax = chunkBytes / 8;
-/** What a scratch file leaves free besides the room for its commit, on a volume without an account. */
-const freeBytesMin = 64 * 1024 * 1024;
 const wordBytes = 4;
 /** A flag in the length word: the string is stored elsewhere, and the next word is its index. */
 const borrowed = 0x8000_0000;
@@ -136,9 +134,7 @@ export class ByteArena implements KeyStorage {
   }
 
   private trySpill(backend: Backend): boolean {
-    if (backend.openScratch === undefined) return false;
-    const spareBytes = backend.spareBytes?.() ?? (backend.freeBytes?.() ?? Infinity) - freeBytesMin;
-    if (spareBytes < 2 * this.bytes) return false;
+    if (backend.spareBytes() < 2 * this.bytes) return false;
     try {
       this.spilled ??= new SpilledChunks(backend.openScratch(), this.pool);
       for (const number of this.excess.splice(0, this.excess.length - 1)) {

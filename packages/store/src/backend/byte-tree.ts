@@ -273,6 +273,10 @@ export class TreeCursor<V> {
     return true;
   }
 
+  skipDeleted(): null {
+    return null;
+  }
+
   /** Nothing to give back: a tree's cursor holds no resources. */
   close(): void {}
 

@@ -68,7 +68,7 @@ export function checkedCursor(cursor: Cursor): Cursor {
       }
       return true;
     },
-    skipDeleted: () => cursor.skipDeleted?.() ?? null,
+    skipDeleted: () => cursor.skipDeleted(),
     close: () => cursor.close(),
   };
   return checked;

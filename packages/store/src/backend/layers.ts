@@ -4,7 +4,7 @@
 
 import { compareBytes, noBytes } from "@quorate/bytes";
 import { portionKeys } from "../steps.ts";
-import { type BackendView, type Cursor, peekAt } from "./backend.ts";
+import type { BackendView, Cursor } from "./backend.ts";
 import type { ByteArena } from "./byte-arena.ts";
 import { type SplitCursor, SplitTree } from "./split-tree.ts";
 
@@ -184,7 +184,7 @@ export class LayeredView implements BackendView {
       const value = (layers[at] as Layer).get(key, true);
       if (value !== undefined) return value ?? undefined;
     }
-    return peekAt(this.base, key);
+    return this.base.peek(key);
   }
 
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {

@@ -39,7 +39,7 @@ export type LmdbDisk = {
   /** Makes names durable. */
   syncDirectory(directory: string): Promise<void>;
   /** The free bytes on a file's volume, used to distinguish a full disk from a broken one. */
-  freeBytes?(path: string): number;
+  freeBytes(path: string): number;
 };
 
 /** Settings of an {@link LmdbBackend}. */
@@ -78,6 +78,8 @@ export type LmdbBackendOptions = {
 type Held = { readonly changes: readonly Change[]; readonly done: (error: Error | null) => void };
 
 const defaultMapBytes = 64 * 1024 * 1024 * 1024;
+/** What a scratch file leaves free besides the room for its commit, on a volume without an account. */
+const freeBytesMin = 64 * 1024 * 1024;
 
 /** Keeps the state in one LMDB file. One process may have it open. */
 export class LmdbBackend implements Backend {
@@ -174,13 +176,17 @@ export class LmdbBackend implements Backend {
     return this.file.sizes();
   }
 
-  /** @internal */
-  freeBytes(): number {
+  private freeBytes(): number {
     try {
-      return this.disk?.freeBytes?.(folderOf(this.path)) ?? Number.POSITIVE_INFINITY;
+      return this.disk?.freeBytes(folderOf(this.path)) ?? Number.POSITIVE_INFINITY;
     } catch {
       return Number.POSITIVE_INFINITY;
     }
+  }
+
+  /** @internal */
+  spareBytes(): number {
+    return this.freeBytes() - freeBytesMin;
   }
 
   /** @internal */
@@ -271,7 +277,7 @@ export class LmdbBackend implements Backend {
 
   private explain(error: unknown, whenFull: string): string {
     const disk = this.disk;
-    const freeBytes = disk?.freeBytes === undefined ? null : () => disk.freeBytes?.(folderOf(this.path)) ?? 0;
+    const freeBytes = disk === null ? null : () => disk.freeBytes(folderOf(this.path));
     return explainLmdbFailure(error, { path: this.path, freeBytes }, whenFull);
   }
 

@@ -320,6 +320,10 @@ class LmdbCursor implements Cursor {
     }
   }
 
+  skipDeleted(): null {
+    return null;
+  }
+
   close(): void {
     for (const { iterator } of this.levels) iterator.return?.();
     this.levels.length = 0;

@@ -12,7 +12,7 @@ import {
   type Cursor,
   listOf,
   type PinnedView,
-  pinnedView,
+  type ScratchFile,
 } from "./backend.ts";
 import { SplitTree } from "./split-tree.ts";
 
@@ -52,6 +52,10 @@ export class MemoryBackend implements Backend {
     return this.tree.get(key);
   }
 
+  peek(key: Uint8Array): Uint8Array | undefined {
+    return this.tree.get(key);
+  }
+
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {
     return this.tree.cursor(low, high, reverse);
   }
@@ -76,12 +80,42 @@ export class MemoryBackend implements Backend {
   }
 
   pin(): PinnedView {
-    return pinnedView(this.tree.clone(), () => {});
+    const tree = this.tree.clone();
+    return {
+      get: (key) => tree.get(key),
+      peek: (key) => tree.get(key),
+      cursor: (low, high, reverse) => tree.cursor(low, high, reverse),
+      count: (low, high) => tree.count(low, high),
+      close: () => {},
+    };
   }
 
   sizes(): BackendSizes {
     const bytes = this.bytes + this.tree.size * entryOverheadBytes;
     return { totalBytes: bytes, inUseBytes: bytes };
+  }
+
+  /** @internal */
+  spareBytes(): number {
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** @internal */
+  openScratch(): ScratchFile {
+    const parts = new Map<number, Uint8Array>();
+    let size = 0;
+    return {
+      append(bytes) {
+        parts.set(size, new Uint8Array(bytes));
+        size += bytes.length;
+      },
+      read: (bytes, position) => bytes.set(parts.get(position) as Uint8Array),
+      close: () => parts.clear(),
+    };
+  }
+
+  defragment(): Promise<void> {
+    return Promise.resolve();
   }
 
   /** Whether a commit waits for {@link settle}. */

@@ -13,7 +13,7 @@
 
 import { noBytes } from "@quorate/bytes";
 import { StoreError } from "../store-error.ts";
-import { type Backend, type BackendView, type Cursor, type PinnedView, peekAt } from "./backend.ts";
+import type { Backend, BackendView, Cursor, PinnedView } from "./backend.ts";
 import { type Layer, LayeredView } from "./layers.ts";
 
 /** What may be written during a view however small the quota is. */
@@ -192,7 +192,7 @@ class RevocableView {
 
   readonly handle: PinnedView = {
     get: (key) => this.use().get(key),
-    peek: (key) => peekAt(this.use(), key),
+    peek: (key) => this.use().peek(key),
     cursor: (low, high, reverse) => this.track(this.use().cursor(low, high, reverse)),
     count: (low, high) => this.use().count(low, high),
     close: () => this.release(),
@@ -233,7 +233,7 @@ class RevocableView {
         cursor.value = inner.value;
         return true;
       },
-      skipDeleted: (): Uint8Array | null => this.cursors.get(cursor)?.skipDeleted?.() ?? null,
+      skipDeleted: (): Uint8Array | null => this.cursors.get(cursor)?.skipDeleted() ?? null,
       close: (): void => {
         this.cursors.get(cursor)?.close();
         this.cursors.delete(cursor);

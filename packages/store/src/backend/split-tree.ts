@@ -13,6 +13,7 @@ export type SplitCursor<V> = {
   readonly key: Uint8Array;
   readonly value: V;
   next(): boolean;
+  skipDeleted(): null;
   close(): void;
 };
 
@@ -123,6 +124,10 @@ class ChainedCursor<V> implements SplitCursor<V> {
       return true;
     }
     return false;
+  }
+
+  skipDeleted(): null {
+    return null;
   }
 
   /** Nothing to give back. */

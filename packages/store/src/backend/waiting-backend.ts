@@ -4,7 +4,7 @@
  */
 
 import { isCausedBy, toError } from "@quorate/foundation";
-import { type Backend, type BackendView, peekAt, pinnedView } from "./backend.ts";
+import { type Backend, type BackendView, pinnedView } from "./backend.ts";
 import { ByteArena } from "./byte-arena.ts";
 import { recoverCommit } from "./large-commit.ts";
 import { Layer, LayeredView } from "./layers.ts";
@@ -38,7 +38,7 @@ export function waitingBackend(
       return backend.capacityBytes;
     },
     get: (key) => view.get(key),
-    peek: (key) => peekAt(view, key),
+    peek: (key) => view.peek(key),
     cursor: (low, high, reverse) => view.cursor(low, high, reverse),
     count: (low, high) => view.count(low, high),
     sizes: () => backend.sizes(),
@@ -67,9 +67,9 @@ export function waitingBackend(
       recover();
       backend.commitNow(changes);
     },
-    ...(backend.freeBytes && { freeBytes: backend.freeBytes.bind(backend) }),
-    ...(backend.openScratch && { openScratch: backend.openScratch.bind(backend) }),
-    ...(backend.defragment && { defragment: backend.defragment.bind(backend) }),
+    spareBytes: () => backend.spareBytes(),
+    openScratch: () => backend.openScratch(),
+    defragment: () => backend.defragment(),
   };
 }
 

@@ -3,7 +3,7 @@
  */
 
 import { readU32be, writeU32be } from "@quorate/bytes";
-import { type BackendView, peekAt } from "../backend/backend.ts";
+import type { BackendView } from "../backend/backend.ts";
 import {
   checkedCursor,
   checksumBytes,
@@ -91,6 +91,10 @@ export class NumberedRecords {
 
 function getAt(view: BackendView, key: Uint8Array): Uint8Array | undefined {
   return view.get(key);
+}
+
+function peekAt(view: BackendView, key: Uint8Array): Uint8Array | undefined {
+  return view.peek(key);
 }
 
 /** Memory for a record that is about to be stored. */

@@ -60,7 +60,7 @@ export function leaseKeysJob(
   const cursor = checkedCursor(view.cursor(low, high, false));
   const keys: Uint8Array[] = [];
   const next = (): number => {
-    if (cursor.skipDeleted?.()) return portionKeys;
+    if (cursor.skipDeleted()) return portionKeys;
     if (!cursor.next()) return 0;
     charge?.(rowOverheadBytes + cursor.key.length);
     keys.push(leaseKeyPart(cursor.key));

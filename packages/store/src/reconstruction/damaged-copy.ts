@@ -281,13 +281,9 @@ function readOnly(view: DamagedView): Backend {
   return {
     isPersistent: true,
     get: (key) => view.get(key),
+    peek: (key) => view.get(key),
     cursor: (low, high) => view.cursor(low, high, false),
-    ...{
-      count: unsupported,
-      commit: unsupported,
-      commitNow: unsupported,
-      pin: unsupported,
-      sizes: unsupported,
-    },
+    ...{ count: unsupported, commit: unsupported, commitNow: unsupported, pin: unsupported },
+    ...{ sizes: unsupported, spareBytes: unsupported, openScratch: unsupported, defragment: unsupported },
   };
 }

@@ -170,7 +170,7 @@ function* changes(out: RecordWriter, { reader: { log }, compactRevision }: Reada
 function* scan(cursor: Cursor, take: (key: Uint8Array, value: Uint8Array) => void): Steps<void> {
   try {
     for (let previous: Uint8Array | null = null; ; previous = cursor.key) {
-      while (cursor.skipDeleted?.()) for (let skipped = 0; skipped < portionKeys; skipped++) yield;
+      while (cursor.skipDeleted()) for (let skipped = 0; skipped < portionKeys; skipped++) yield;
       if (!cursor.next()) return;
       verifyOrder(previous, cursor.key);
       take(cursor.key, cursor.value);

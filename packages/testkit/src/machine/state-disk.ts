@@ -93,6 +93,7 @@ export class StateDisk {
     return {
       isPersistent: true,
       get: (key) => medium.get(key),
+      peek: (key) => medium.peek(key),
       cursor: (low, high, reverse) => medium.cursor(low, high, reverse),
       count: (low, high) => medium.count(low, high),
       commit: (changes: Changes, done) => {
@@ -109,6 +110,8 @@ export class StateDisk {
       },
       pin: () => medium.pin(),
       sizes: () => medium.sizes(),
+      spareBytes: () => medium.spareBytes(),
+      openScratch: () => medium.openScratch(),
       defragment: () => new Promise((resolve) => later(resolve, this.slowByUs)),
     };
   }
