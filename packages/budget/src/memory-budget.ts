@@ -2,7 +2,7 @@
  * A member's memory budget, and the account through which each call uses it. The package's README describes the design.
  */
 
-import { bytesText, OverloadError } from "@quorate/foundation";
+import { bytesText, type Clock, OverloadError } from "@quorate/foundation";
 import { ClientTable, type ClientUsage, type HeavyClient } from "./clients.ts";
 import { MemoryPool, type ResidentShare } from "./memory-pool.ts";
 import type { MemoryShares } from "./memory-shares.ts";
@@ -15,7 +15,7 @@ import {
   smallResponseBytes,
 } from "./response-memory.ts";
 import type { RowMemory } from "./row-memory.ts";
-import { type LoopClock, TimeSlices } from "./time-slices.ts";
+import { TimeSlices } from "./time-slices.ts";
 
 /** Essential work keeps leases, registrations and the member alive. Bulk work is a large read. The rest is normal. */
 export type WorkClass = "essential" | "normal" | "bulk";
@@ -66,14 +66,14 @@ export class MemoryBudget {
   readonly pool: MemoryPool;
   /** The registry's instances. */
   readonly registry: ResidentShare;
-  private readonly clock: LoopClock;
+  private readonly clock: Clock;
   private readonly shared: Shared;
   private droppedResponses = 0;
 
   /** `onDropped` is called when a response is dropped because its client did not read it. It must not throw. */
   constructor(
     shares: MemoryShares,
-    clock: LoopClock,
+    clock: Clock,
     onDropped: (client: ClientUsage, bytes: number) => void = () => undefined,
   ) {
     this.shares = shares;

@@ -10,11 +10,10 @@
  * 6. One response at a time may outgrow half the share. It then borrows all its memory from the pool, and leaves the share to the others.
  */
 
-import { bytesText, OverloadError } from "@quorate/foundation";
+import { bytesText, type Clock, OverloadError } from "@quorate/foundation";
 import type { ClientUsage } from "./clients.ts";
 import type { MemoryPool } from "./memory-pool.ts";
 import type { RowMemory } from "./row-memory.ts";
-import type { LoopClock } from "./time-slices.ts";
 
 /** A response of up to this many bytes of keys and values is small. */
 export const smallResponseBytes = 16 * 1024;
@@ -61,7 +60,7 @@ type Unsent = { readonly wire: ResponseWire; seenBytes: number; stalledChecks: n
 
 /** The dependencies of {@link ResponseMemory}. */
 export type ResponseMemoryDeps = {
-  readonly clock: LoopClock;
+  readonly clock: Clock;
   readonly pool: MemoryPool;
   /** Whether normal work is waiting. */
   readonly isBusy: () => boolean;

@@ -5,9 +5,6 @@
 import type { Clock } from "@quorate/foundation";
 import { FairQueue } from "./fair-queue.ts";
 
-/** A clock that can schedule work for the next event-loop iteration. */
-export type LoopClock = Clock & Required<Pick<Clock, "defer">>;
-
 /** Work is counted in units of one small request, one key that is read or written, or this many bytes. */
 export const workUnitBytes = 2048;
 
@@ -25,7 +22,7 @@ const passingUnitsMax = 64;
 export class TimeSlices {
   /** The most work that one slice has done, in units. */
   peakUnits = 0;
-  private readonly clock: LoopClock;
+  private readonly clock: Clock;
   private readonly queue = new FairQueue<() => void>();
   private spentUnits = 0;
   /** When the slice ends; null while it is not timed. */
@@ -39,7 +36,7 @@ export class TimeSlices {
   /** When the present break must end; null outside of one. */
   private breakEndMs: number | null = null;
 
-  constructor(clock: LoopClock) {
+  constructor(clock: Clock) {
     this.clock = clock;
   }
 

@@ -2,8 +2,11 @@
  * The two forms of the `clock` option.
  */
 
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import { systemClock as system } from "@quorate/foundation/system-clock";
+
+/** A clock that needs only `now` and `setTimer`. */
+export type CustomClock = Pick<FullClock, "now" | "setTimer"> & Partial<FullClock>;
 
 /** A clock with `nowMs` for `now`, `wallMs` for `wallNow`, and `after` for `setTimer`. */
 export type FormerClock = {
@@ -12,13 +15,25 @@ export type FormerClock = {
   after(delayMs: number, callback: () => void): () => void;
 };
 
-/** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
-export function toClock(option: Clock | FormerClock | undefined): Clock {
+/** Completes the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
+export function toClock(option: CustomClock | FormerClock | undefined): FullClock {
   const clock = option ?? system;
-  if (!("after" in clock && typeof clock.nowMs === "function")) return clock as Clock;
-  return {
+  if (!("after" in clock && typeof clock.nowMs === "function")) return complete(clock as CustomClock);
+  return complete({
     now: () => clock.nowMs(),
     wallNow: () => clock.wallMs?.() ?? system.wallNow(),
     setTimer: (callback, delayMs) => clock.after(delayMs, callback),
+  });
+}
+
+/** A complete clock keeps its identity, by which the client recognizes the system clock. */
+function complete(clock: CustomClock): FullClock {
+  if (clock.wallNow && clock.defer && clock.afterTask) return clock as FullClock;
+  return {
+    now: () => clock.now(),
+    setTimer: (callback, delayMs) => clock.setTimer(callback, delayMs),
+    wallNow: () => clock.wallNow?.() ?? system.wallNow(),
+    defer: clock.defer?.bind(clock) ?? ((callback) => void clock.setTimer(callback, 0)),
+    afterTask: clock.afterTask?.bind(clock) ?? ((callback) => system.afterTask(callback)),
   };
 }

@@ -68,6 +68,7 @@ export function waitClock(clock: Clock, graceMs = responseMs): Clock {
   return {
     now: () => clock.now(),
     setTimer: (callback, delayMs) => setWaitTimer(clock, callback, delayMs, graceMs),
+    defer: (callback) => clock.defer(callback),
   };
 }
 
@@ -76,6 +77,7 @@ export function waitDeadlineClock(clock: Clock): Clock {
   return {
     now: () => clock.now(),
     setTimer: (callback, delayMs) => setWaitDeadline(clock, callback, delayMs),
+    defer: (callback) => clock.defer(callback),
   };
 }
 

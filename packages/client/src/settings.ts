@@ -4,14 +4,14 @@
 
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import { describeUnsetOption, type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger, checkText } from "./arguments.ts";
 import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
-import { type FormerClock, toClock } from "./clock-option.ts";
+import { type CustomClock, type FormerClock, toClock } from "./clock-option.ts";
 import { completePrefix, defaultPrefix } from "./coordination/key-layout.ts";
 import type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 
@@ -115,7 +115,7 @@ export type ClientOptions = {
    */
   readonly onEvent?: (event: ClientEvent) => void;
   /** The source of time and timers, for simulation. Only schedules and rate limits read its wall clock. Default: the system clock. */
-  readonly clock?: Clock | FormerClock;
+  readonly clock?: CustomClock | FormerClock;
   /** The source of random numbers, for simulation. Default: `Math.random`. */
   readonly random?: Random;
   /** Creates the connection to an endpoint, for simulation. Default: gRPC. */
@@ -176,7 +176,7 @@ export type Settings = {
   readonly watchRequiresLeader: boolean;
   readonly watchBufferEventsMax: number;
   readonly watchBufferBytesMax: number;
-  readonly clock: Clock;
+  readonly clock: FullClock;
   readonly random: Random;
   /** Whether the program has replaced both the clock and the random numbers. @internal */
   readonly isSimulated?: boolean;

@@ -130,7 +130,7 @@ describe("an instance", () => {
     const proxy = new Proxy(url);
     await proxy.start();
     let pausedMs = 0;
-    const clock: Clock = {
+    const clock: Pick<Clock, "now" | "setTimer"> = {
       now: () => performance.now() + pausedMs,
       setTimer(callback, delayMs) {
         const timer = setTimeout(() => pausedMs === 0 && callback(), delayMs);

@@ -5,21 +5,22 @@
 /** Cancels a timer. Does nothing if the timer has fired. */
 export type CancelTimer = () => void;
 
-/**
- * Time and scheduling. No callback runs inside the call that schedules it. A component that needs an optional method either
- * requires it in its own type or falls back to the system's.
- */
+/** Time and scheduling. No callback runs inside the call that schedules it. */
 export type Clock = {
   /** Fractional milliseconds since an arbitrary origin. Never decreases, and ignores changes of the wall clock. */
   now(): number;
   /** Calls back once, after at least `delayMs`. */
   setTimer(callback: () => void, delayMs: number): CancelTimer;
-  /** Milliseconds since 1970. */
-  wallNow?(): number;
   /** Calls back once, after the event loop has processed the I/O that is ready now. */
-  defer?(callback: () => void): void;
+  defer(callback: () => void): void;
+};
+
+/** The clock of a client or an RPC server. */
+export type FullClock = Clock & {
+  /** Milliseconds since 1970. */
+  wallNow(): number;
   /** Calls back at the end of the current task, before any further input is read. */
-  afterTask?(callback: () => void): void;
+  afterTask(callback: () => void): void;
 };
 
 /** Returns the wall-clock time in milliseconds since 1970. */

@@ -88,7 +88,6 @@ export class Deadline {
     this.afterStepMs = leftMs;
     // The grace is used up, but the input that is ready still comes first.
     if (!hasStalled) this.expire();
-    else if (this.clock.defer === undefined) this.cancelTimer = this.clock.setTimer(() => this.expire(), 0);
     else this.clock.defer(() => this.expire());
   }
 
@@ -114,6 +113,7 @@ export function deadlineClock(clock: Clock): Clock {
   return {
     now: () => clock.now(),
     setTimer: (callback, delayMs) => setDeadline(clock, () => callback(), delayMs),
+    defer: (callback) => clock.defer(callback),
   };
 }
 

@@ -4,7 +4,15 @@
 
 export { type BackoffLimits, backoffMs } from "./backoff.ts";
 export { channelBindingHeader, channelBindingOf } from "./channel-binding.ts";
-export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
+export {
+  aborted,
+  type CancelTimer,
+  type Clock,
+  type FullClock,
+  pause,
+  timerMsMax,
+  type WallClock,
+} from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";

@@ -5,7 +5,7 @@
  * leases and timeouts measure a member that runs in real time. Only the wall clock follows a fake `Date`.
  */
 
-import { type CancelTimer, type Clock, timerMsMax } from "./clock.ts";
+import { type CancelTimer, type FullClock, timerMsMax } from "./clock.ts";
 
 // An unsupported Node lacks the method, and must still get as far as the check of its version.
 const { performance } = process.getBuiltinModule?.("node:perf_hooks") ?? globalThis;
@@ -24,10 +24,10 @@ const nextTick =
     : (task: () => void) => void Promise.resolve().then(task);
 
 /** The system's clock. Its timers accept any delay, never fire early, and keep the process alive. */
-export const systemClock: Required<Clock> = createSystemClock({ keepsAlive: true });
+export const systemClock: FullClock = createSystemClock({ keepsAlive: true });
 
 /** Creates a system clock. `keepsAlive` says whether a pending timer prevents the process from exiting. */
-export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean }): Required<Clock> {
+export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean }): FullClock {
   return {
     now,
     setTimer(callback, delayMs) {

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { type Clock, Deadline, withDeadline } from "../src/index.ts";
 
 /** An event loop. Each iteration runs the timers that were due at its start, then reads input, then runs deferred callbacks. */
-function eventLoop({ canDefer = true } = {}) {
+function eventLoop() {
   const timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   const deferred: (() => void)[] = [];
   let [nowMs, timersSet] = [0, 0];
@@ -17,7 +17,7 @@ function eventLoop({ canDefer = true } = {}) {
       timers.add(timer);
       return () => void timers.delete(timer);
     },
-    ...(canDefer && { defer: (callback) => void deferred.push(callback) }),
+    defer: (callback) => void deferred.push(callback),
   };
   const block = (forMs: number): void => void (nowMs += forMs);
   const iterate = (readInput?: () => void): void => {
@@ -61,32 +61,30 @@ test("a stall costs at most an eighth of the timeout, whenever it begins and how
     }
 });
 
-for (const canDefer of [true, false]) {
-  test(`input that is ready is read before the expiry, after any number of stalls (defer: ${canDefer})`, () => {
-    for (let stalls = 1; stalls <= 9; stalls++) {
-      const { start, block, iterate, run, expiries } = eventLoop({ canDefer });
-      const deadline = start(800);
-      for (let stall = 1; stall <= stalls; stall++) {
-        block(5000);
-        iterate(() => stall === stalls && deadline.cancel());
-      }
-      run(1000);
-      assert.deepEqual(expiries, [], `${stalls} stalls`);
+test("input that is ready is read before the expiry, after any number of stalls", () => {
+  for (let stalls = 1; stalls <= 9; stalls++) {
+    const { start, block, iterate, run, expiries } = eventLoop();
+    const deadline = start(800);
+    for (let stall = 1; stall <= stalls; stall++) {
+      block(5000);
+      iterate(() => stall === stalls && deadline.cancel());
     }
-  });
+    run(1000);
+    assert.deepEqual(expiries, [], `${stalls} stalls`);
+  }
+});
 
-  test(`a deadline expires in a process that is busy all the time (defer: ${canDefer})`, () => {
-    for (const iterationMs of [3, 20, 130, 5000]) {
-      const { start, block, iterate, expiries, clock } = eventLoop({ canDefer });
-      start(800);
-      while (clock.now() < 900 + 10 * iterationMs) {
-        block(iterationMs);
-        iterate();
-      }
-      assert.equal(expiries.length, 1, `iterations of ${iterationMs} ms`);
+test("a deadline expires in a process that is busy all the time", () => {
+  for (const iterationMs of [3, 20, 130, 5000]) {
+    const { start, block, iterate, expiries, clock } = eventLoop();
+    start(800);
+    while (clock.now() < 900 + 10 * iterationMs) {
+      block(iterationMs);
+      iterate();
     }
-  });
-}
+    assert.equal(expiries.length, 1, `iterations of ${iterationMs} ms`);
+  }
+});
 
 test("a stall does not extend a timeout of zero or less", () => {
   for (const timeoutMs of [0, -20]) {

@@ -1,11 +1,11 @@
 /**
- * The member's clock: a Clock that can schedule work for the next event-loop iteration.
+ * The member's clock, and the scheduling of long work on it.
  */
 
-import type { Clock } from "@quorate/foundation";
+import type { Clock, FullClock } from "@quorate/foundation";
 
-/** The Clock seam of a member. It needs `defer` to batch all input that is ready into one event-loop iteration. */
-export type MemberClock = Clock & Required<Pick<Clock, "defer">>;
+/** The Clock seam of a member. A member calls only `now`, `setTimer` and `defer`. */
+export type MemberClock = Clock & Partial<FullClock>;
 
 /** The tasks that wait for an event-loop iteration of their own, by clock. */
 const queues = new WeakMap<MemberClock, (() => void)[]>();

@@ -13,7 +13,7 @@ async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> 
   const cluster = new VirtualCluster();
   const host = cluster.host("a");
   const now = (): number => cluster.clock.now();
-  const clock = { now, setTimer: () => () => undefined };
+  const clock = { now, setTimer: () => () => undefined, defer: queueMicrotask };
   for (const name of ["b", "c"]) {
     const end = cluster.network.attach({ self: cluster.host(name).id, incarnation: 1, clock, wallNow: now });
     end.setPeers(new Map([[host.id, ["a:7000"]]]));

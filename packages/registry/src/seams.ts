@@ -42,8 +42,7 @@ export type RegistryJournal = {
 
 /** The dependencies of a {@link RegistryNode}. */
 export type RegistrySeams = {
-  /** `defer` calls back after the input that the event loop has ready; it lets operations share a sync. */
-  readonly clock: Clock & { defer?(callback: () => void): void };
+  readonly clock: Clock;
   /** Timers that need not be exact, for the ticks of an unused registry. Default: the clock's. @internal */
   readonly periodicTimers?: Pick<Clock, "setTimer">;
   /** Milliseconds since 1970: fences, the order of concurrent operations, and times that people see. */

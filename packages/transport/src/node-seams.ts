@@ -7,11 +7,8 @@ import type { Clock, WallClock } from "@quorate/foundation";
 import { createSystemClock } from "@quorate/foundation/system-clock";
 import type { Random } from "@quorate/raft";
 
-/** A clock that has `defer`. */
-export type NodeClock = Clock & Required<Pick<Clock, "defer">>;
-
 /** Makes a clock from Node's monotonic timer. Its timers do not keep the process alive, unless `keepsAlive` is set. */
-export function makeNodeClock({ keepsAlive = false } = {}): NodeClock {
+export function makeNodeClock({ keepsAlive = false } = {}): Clock {
   return createSystemClock({ keepsAlive });
 }
 

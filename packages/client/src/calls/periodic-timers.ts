@@ -40,6 +40,7 @@ export class PeriodicTimers {
   readonly periodClock: Clock = {
     now: () => this.clock.now(),
     setTimer: (callback, delayMs) => this.setPeriod(callback, delayMs),
+    defer: (callback) => this.clock.defer(callback),
   };
 
   /** Calls back at a time of the clock. One function can have only one timer for each time. */

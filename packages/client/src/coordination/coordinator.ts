@@ -3,7 +3,7 @@
  */
 
 import { inspect } from "node:util";
-import { type Clock, isError } from "@quorate/foundation";
+import { type FullClock, isError } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -47,7 +47,7 @@ export class Coordinator {
   readonly history: HistoryLimit;
   readonly shutdown: Shutdown;
   readonly budget: HeapBudget;
-  readonly clock: Clock;
+  readonly clock: FullClock;
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
@@ -101,7 +101,7 @@ export class Coordinator {
 
   /** Milliseconds since 1970. */
   wallMs(): number {
-    return Math.floor(this.clock.wallNow?.() ?? Date.now());
+    return Math.floor(this.clock.wallNow());
   }
 
   /** The key of a primitive, without a final slash. Throws ClientError `invalid`, `closed`. */

@@ -156,8 +156,8 @@ export class QueueKey {
   setGranted(): void {
     const { clock } = this.caller.settings;
     this.storedMs = clock.now();
-    this.isJustGranted = clock.afterTask !== undefined;
-    clock.afterTask?.(() => (this.isJustGranted = false));
+    this.isJustGranted = true;
+    clock.afterTask(() => (this.isJustGranted = false));
   }
 
   /** Whether outside resources may reject the token of this stored key. */

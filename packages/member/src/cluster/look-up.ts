@@ -36,7 +36,7 @@ export type LookUpQuestion = {
   /** How long to retry, for members that have not started yet and for the caller's own addition. */
   readonly timeoutMs: number;
   readonly ask: (address: string, question: Uint8Array) => Promise<Inquired>;
-  readonly clock: Pick<MemberClock, "now" | "setTimer">;
+  readonly clock: MemberClock;
   /** Ends the retries with MemberError `aborted`. */
   readonly signal?: AbortSignal | undefined;
   /** Called with the reason when a round of queries finds nothing. */

@@ -69,7 +69,6 @@ export class GroupCommit {
     const { promise, resolve } = Promise.withResolvers<void>();
     const waitMs = this.busyUntilMs - clock.now();
     if (waitMs > 0) clock.setTimer(resolve, waitMs);
-    else if (clock.defer === undefined) resolve();
     else clock.defer(resolve);
     return promise;
   }

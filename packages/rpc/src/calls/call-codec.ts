@@ -5,7 +5,7 @@
 
 import type { CallAccount } from "@quorate/budget";
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import type { Decompress } from "./compression.ts";
 import type { Route } from "./router.ts";
 import type { RpcError } from "./rpc-error.ts";
@@ -39,7 +39,7 @@ export type MessageSource = {
 export type Steps<Result> = Generator<void, Result, void>;
 
 /** Runs such work, one step per event-loop iteration. */
-export async function runSteps<Result>(steps: Steps<Result>, clock: Required<Clock>): Promise<Result> {
+export async function runSteps<Result>(steps: Steps<Result>, clock: FullClock): Promise<Result> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -4,7 +4,7 @@
 
 import { MemoryBudget, memoryBudgetBytesMin, memoryShares } from "@quorate/budget";
 import type { DecodeLimits } from "@quorate/etcd-api";
-import { type Clock, errorMessage, OverloadError } from "@quorate/foundation";
+import { errorMessage, type FullClock, OverloadError } from "@quorate/foundation";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { CallContext } from "./call.ts";
 import type { FrameLimits } from "./call-codec.ts";
@@ -36,7 +36,7 @@ export type CallGate = {
 
 /** The state that all calls of a server share. */
 export type CallEnvironment = {
-  readonly clock: Required<Clock>;
+  readonly clock: FullClock;
   readonly gate: CallGate;
   readonly budget: MemoryBudget;
   readonly frameLimits: FrameLimits;
@@ -89,10 +89,7 @@ export function makeCallEnvironment(options: CallEnvironmentOptions, limits: Rpc
 }
 
 /** The budget of a server that shares none with a member. */
-function ownBudget(
-  { bufferedRequestBytesMax, messageBytesMax }: RpcLimits,
-  clock: Required<Clock>,
-): MemoryBudget {
+function ownBudget({ bufferedRequestBytesMax, messageBytesMax }: RpcLimits, clock: FullClock): MemoryBudget {
   const shares = memoryShares(Math.max(2 ** 32, memoryBudgetBytesMin(messageBytesMax)), messageBytesMax);
   return new MemoryBudget({ ...shares, poolBytes: 0, requestBytes: bufferedRequestBytesMax }, clock);
 }

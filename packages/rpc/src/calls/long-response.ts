@@ -2,7 +2,7 @@
  * Encodes and sends a long response a piece at a time, as its client reads it, so the message is never in memory as a whole.
  */
 
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import type { CallWire } from "./call-wire.ts";
 import { recycleFrame } from "./protobuf-codec.ts";
 
@@ -27,7 +27,7 @@ export class LongResponse {
   }
 
   /** Resolves when the connection has taken the whole message, or the stream is closed. */
-  async send(pieces: Iterable<Uint8Array>, clock: Required<Clock>): Promise<void> {
+  async send(pieces: Iterable<Uint8Array>, clock: FullClock): Promise<void> {
     const { wire } = this;
     let stepBytes = 0;
     for (const bytes of pieces) {

@@ -5,7 +5,7 @@
 
 import type { Socket } from "node:net";
 import { Readable, Writable } from "node:stream";
-import type { CancelTimer, Clock } from "@quorate/foundation";
+import type { CancelTimer, FullClock } from "@quorate/foundation";
 import type { CallEnvironment } from "../calls/call-environment.ts";
 import { encodeBlock, type Field } from "../http2/hpack-encoder.ts";
 import { ErrorCode } from "../http2/http2-error.ts";
@@ -96,7 +96,7 @@ function headersOf(rawHeaders: readonly string[]): NodeJS.Dict<string> {
 
 class PlainResponse {
   readonly writable: Writable;
-  private readonly clock: Required<Clock>;
+  private readonly clock: FullClock;
   private readonly stream: Http2Stream;
   /** False for HEAD requests. */
   private readonly hasBody: boolean;
@@ -105,7 +105,7 @@ class PlainResponse {
   private isHeadSent = false;
   private waiting: (() => void) | null = null;
 
-  constructor(stream: Http2Stream, method: string, clock: Required<Clock>) {
+  constructor(stream: Http2Stream, method: string, clock: FullClock) {
     this.clock = clock;
     this.stream = stream;
     this.hasBody = method !== "HEAD";

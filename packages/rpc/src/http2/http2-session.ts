@@ -7,7 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { type CancelTimer, type Clock, TokenBucket } from "@quorate/foundation";
+import { type CancelTimer, type FullClock, TokenBucket } from "@quorate/foundation";
 import { consumeSocket } from "@quorate/transport";
 import { FrameFlag, FrameType, SettingId, windowBytesDefault } from "./frame.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
@@ -49,7 +49,7 @@ export class Http2Session implements FrameSink {
   /** When true, the client's frames are dropped. */
   isDeaf = false;
   private readonly socket: Duplex;
-  private readonly clock: Required<Clock>;
+  private readonly clock: FullClock;
   private readonly limits: SessionLimits;
   private readonly owner: SessionOwner;
   private readonly sender: Sender;

@@ -7,7 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import { framePayloadBytesMax, windowBytesDefault, windowBytesMax } from "./frame.ts";
 import { FrameWriter } from "./frame-writer.ts";
 import { tableBytesMax } from "./header-table.ts";
@@ -40,7 +40,7 @@ export class Sender implements StreamSender {
   /** Whether HEADERS or DATA were written since the client's last ping. The ping check clears it. */
   hasSpoken = false;
   private readonly socket: Duplex;
-  private readonly clock: Required<Clock>;
+  private readonly clock: FullClock;
   private readonly encoder: HpackEncoder;
   private readonly owner: SenderOwner;
   private readonly onTaskEnd: () => void;

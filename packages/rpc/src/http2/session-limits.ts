@@ -2,7 +2,7 @@
  * The limits of an HTTP/2 connection, and the state that a server's connections share.
  */
 
-import type { Clock, Rate } from "@quorate/foundation";
+import type { FullClock, Rate } from "@quorate/foundation";
 import type { BufferPool } from "./frame-writer.ts";
 import type { CommonResponse } from "./hpack-encoder.ts";
 
@@ -23,7 +23,7 @@ export type SessionLimits = {
 
 /** The state that all sessions of a server share. */
 export type SessionShare = {
-  readonly clock: Required<Clock>;
+  readonly clock: FullClock;
   readonly limits: SessionLimits;
   readonly pool: BufferPool;
   readonly usual: CommonResponse;

@@ -7,7 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { type Clock, RisingMap, TokenBucket } from "@quorate/foundation";
+import { type FullClock, RisingMap, TokenBucket } from "@quorate/foundation";
 import { FrameFlag, SettingId, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";
 import type { BlockSink } from "./header-blocks.ts";
@@ -40,7 +40,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   /** The client's last stream, and the last that is served. */
   lastStreamId = 0;
   private servedIdMax = 0x7fff_ffff;
-  private readonly clock: Required<Clock>;
+  private readonly clock: FullClock;
   private readonly limits: SessionLimits;
   private readonly owner: RequestSink;
   private readonly onEmpty: () => void;

@@ -12,7 +12,7 @@ import type { Server as HttpsServer } from "node:https";
 import type { Server, Socket } from "node:net";
 import { TLSSocket, Server as TlsServer } from "node:tls";
 import type { MemoryBudget } from "@quorate/budget";
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";
@@ -34,7 +34,7 @@ import { limitTlsWrites } from "./tls-writes.ts";
 const { createServer } = process.getBuiltinModule("node:http");
 
 /** Replaces Node's timers and sockets, for a simulation. */
-export type RpcSeams = { readonly clock: Required<Clock>; readonly sockets: Sockets };
+export type RpcSeams = { readonly clock: FullClock; readonly sockets: Sockets };
 
 /** The handlers and limits of a listener. */
 export type ListenerTarget = {
@@ -70,7 +70,7 @@ export class Listener {
   private readonly server: HttpServer | HttpsServer;
   /** Owns the listening socket: `server` itself, except in a simulation and under Bun. */
   private readonly acceptor: Server;
-  private readonly clock: Required<Clock>;
+  private readonly clock: FullClock;
   private readonly serveHttp1: Serve;
   /** The connections that were handed to HTTP/1.1, if `server` does not listen itself. */
   private readonly forwardedHttp1 = new WeakSet<Socket>();

@@ -6,12 +6,12 @@
 
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Clock } from "@quorate/foundation";
+import type { FullClock } from "@quorate/foundation";
 
 const queues = new WeakMap<Socket, Set<ServerResponse>>();
 
 /** Makes a queued response emit `close` if its connection closes before it has reached the front. */
-export function closeWithConnection(socket: Socket, response: ServerResponse, clock: Required<Clock>): void {
+export function closeWithConnection(socket: Socket, response: ServerResponse, clock: FullClock): void {
   const queue = queues.get(socket) ?? watch(socket, clock);
   queue.add(response);
   const forget = (): void => void queue.delete(response);
@@ -26,7 +26,7 @@ export function isResponding(socket: Socket): boolean {
   return Boolean(Reflect.get(socket, "_httpMessage"));
 }
 
-function watch(socket: Socket, clock: Required<Clock>): Set<ServerResponse> {
+function watch(socket: Socket, clock: FullClock): Set<ServerResponse> {
   const queue = new Set<ServerResponse>();
   queues.set(socket, queue);
   socket.once("close", () => {

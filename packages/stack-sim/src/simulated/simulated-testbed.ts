@@ -102,6 +102,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
         const entry = time.after(delayMs * 1000, Priority.client, callback);
         return () => time.cancel(entry);
       },
+      defer: (callback) => void time.after(0, Priority.client, callback),
     };
     this.buckets = new SimulatedBuckets(this.clock, streams.stream("buckets"));
     this.trueClock = new MachineClock(time, this.random, 0);

@@ -37,10 +37,7 @@ export class LiveApplication implements Application {
     this.host = {
       ...host,
       sockets: gatedSockets(host.sockets, this.gate),
-      clock: {
-        ...clock,
-        defer: (callback) => host.clock.defer(() => this.gate.enter("turns", callback)),
-      },
+      clock,
     };
   }
 
@@ -85,6 +82,7 @@ export class LiveApplication implements Application {
 export function gatedClock(clock: StoreHost["clock"], gate: ProcessGate): Clock {
   return {
     now: () => clock.now(),
+    defer: (callback) => clock.defer(() => gate.enter("turns", callback)),
     setTimer(callback, delayMs) {
       if (!gate.isAlive) return () => undefined;
       let isCancelled = false;

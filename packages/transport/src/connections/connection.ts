@@ -167,15 +167,10 @@ export class Connection {
       if (!this.closed) this.handlers?.onWritable();
       return;
     }
-    this.defer(() => {
+    this.clock.defer(() => {
       this.burstBytes = 0;
       if (!this.closed) this.handlers?.onWritable();
     });
-  }
-
-  private defer(callback: () => void): void {
-    if (this.clock.defer === undefined) setImmediate(callback);
-    else this.clock.defer(callback);
   }
 
   private onData(bytes: Uint8Array): void {
@@ -207,7 +202,7 @@ export class Connection {
 
   /** Reading pauses while a large unit is reassembled; other work continues. */
   private setJoining(on: boolean): void {
-    if (on) this.defer(() => this.read());
+    if (on) this.clock.defer(() => this.read());
     if (on === this.joining) return;
     this.joining = on;
     this.setReading(this.reading);

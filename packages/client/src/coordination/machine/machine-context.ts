@@ -87,7 +87,7 @@ export class MachineContext {
   /** Resolves after the event loop has processed the I/O that is ready now. */
   nextIteration(): Promise<void> {
     const { clock } = this.coordinator;
-    return new Promise((resolve) => (clock.defer ? clock.defer(resolve) : clock.setTimer(resolve, 0)));
+    return new Promise((resolve) => clock.defer(resolve));
   }
 
   /** Whether the state and the IDs may grow. Pending commands do not count, because they end once they are applied. */

@@ -139,8 +139,7 @@ export class ScheduleHub {
       if (urgent.length + waiting.length > 0) this.planSlice();
       for (const resolve of admitted) resolve();
     };
-    if (clock.defer === undefined) clock.setTimer(runSlice, 0);
-    else clock.defer(runSlice);
+    clock.defer(runSlice);
   }
 
   private scopeOf(prefix: string): string {

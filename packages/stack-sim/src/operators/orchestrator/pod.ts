@@ -137,6 +137,7 @@ export class Pod {
     const clientClock = {
       now: () => clock.now(),
       setTimer: clock.setTimer.bind(clock),
+      defer: clock.defer.bind(clock),
       wallNow: host.wallNow,
     };
     const options = {

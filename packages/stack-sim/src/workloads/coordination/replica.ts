@@ -4,7 +4,7 @@
 
 import { type Client, ClientError, type ClientErrorCode, type Hold, type MultiPermit } from "@quorate/client";
 import { limitRuns, observe } from "@quorate/client/embedded";
-import { type Clock, pause } from "@quorate/foundation";
+import { type Clock, type FullClock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
@@ -299,10 +299,11 @@ export class Replica {
     this.client.destroy(how === "exit" ? new Error("the process exits") : undefined);
   }
 
-  private countingClock(): Clock {
+  private countingClock(): Clock & Pick<FullClock, "wallNow"> {
     const { clock } = this.application;
     return {
       now: () => clock.now(),
+      defer: (callback) => clock.defer(callback),
       wallNow: () => {
         this.highestWallMs = Math.max(this.highestWallMs, this.wallMs());
         return this.wallMs();

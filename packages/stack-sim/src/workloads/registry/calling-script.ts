@@ -26,6 +26,7 @@ export async function checkCalls(script: Script, namespace: Namespace): Promise<
   const clock: Clock = {
     now: () => application.clock.now() + skippedMs,
     setTimer: (callback, delayMs) => application.clock.setTimer(callback, delayMs),
+    defer: (callback) => application.clock.defer(callback),
   };
   await using registry = namespace.open(application, { clock, onEvent: (event) => void events.push(event) });
   const instances = ["east", "east", "west", "west"].map((zone, at) => {
