@@ -64,10 +64,10 @@ export type PeerStats = {
   /** Smoothed round trip and its deviation; null before the first. */
   readonly srttMs: number | null;
   readonly rttvarMs: number | null;
-  /** How far its wall clock is ahead of ours, ± the uncertainty; null while unknown. */
+  /** How far the peer's wall clock is ahead of ours, ± the uncertainty; null while unknown. */
   readonly clockOffsetMs: number | null;
   readonly clockUncertaintyMs: number | null;
-  /** Its wall clock now; null while unknown. Unlike the offset, this stays right when our own wall clock jumps. */
+  /** The peer's wall clock now; null while unknown. Unlike the offset, this stays right when our own wall clock jumps. */
   readonly wallMs: number | null;
   /** The monotonic time of the last input from the peer; null if there was none. */
   readonly lastHeardAtMs: number | null;
@@ -144,7 +144,7 @@ export type Transport = {
   /** Partitions this member from its peers in both directions, or reconnects it. */
   isolate(on: boolean): void;
   /**
-   * Ends everything. Pending requests fail, and no handler is called any more. Resolves when neither source nor sink
+   * Closes all links. Pending requests fail, and no handler is called any more. Resolves when neither source nor sink
    * is in use: what they read and write may be closed then.
    */
   close(): Promise<void>;

@@ -16,7 +16,7 @@ export type Cursor = {
    * the key of the next such entry, or null if there is none: then `next()` is quick.
    */
   skipDeleted(): Uint8Array | null;
-  /** Gives up a walk before its end. May be called more than once. */
+  /** Ends the iteration early. May be called more than once. */
   close(): void;
 };
 
@@ -63,7 +63,7 @@ export function changesOf(list: readonly Change[]): Changes {
   };
 }
 
-/** The same back, for a backend that makes them later. */
+/** Copies changes into a list, for a backend that writes them later. */
 export function listOf(changes: Changes): readonly Change[] {
   const list: Change[] = [];
   changes.forEach((key, value) => {
@@ -76,7 +76,7 @@ export function listOf(changes: Changes): readonly Change[] {
 export type BackendSizes = {
   /** What the backend occupies. */
   readonly totalBytes: number;
-  /** What of it holds data; the rest is free for reuse. */
+  /** The part of `totalBytes` that holds data; the rest is free for reuse. */
   readonly inUseBytes: number;
   /** A running count of the bytes that commits wrote, with the pages that they copied. Left out if the backend copies none. */
   readonly writtenBytes?: number;
@@ -100,7 +100,7 @@ export type Backend = BackendView & {
   readonly isPersistent: boolean;
   /** The size that `sizes().totalBytes` cannot exceed. Left out where only the disk bounds it. */
   readonly capacityBytes?: number | undefined;
-  /** True: it needs the byte strings of a commit only until it calls `done`, so they may be written over afterwards. */
+  /** True if the backend needs a commit's byte strings only until it calls `done`. The caller may then overwrite them. */
   readonly copiesChanges?: boolean;
   /**
    * Commits changes in one transaction. `done` is called once: with null when they are durable and visible, with an
@@ -121,7 +121,7 @@ export type Backend = BackendView & {
   sizes(): BackendSizes;
   /** The free bytes of the volume that scratch files and their commits may take; infinite if they are unknown. @internal */
   spareBytes(): number;
-  /** Creates a file on that volume, or throws. It is closed with the backend at the latest. @internal */
+  /** Creates a temporary file on that volume, or throws. It is closed with the backend at the latest. @internal */
   openScratch(): ScratchFile;
   /**
    * Returns free space to the file system. Waits for the commit in progress; commits requested meanwhile wait until it

@@ -16,7 +16,7 @@ import {
 } from "./backend.ts";
 import { SplitTree } from "./split-tree.ts";
 
-/** What an entry costs besides its bytes; close to what it takes in a tree. */
+/** An entry's approximate overhead in a tree, besides its key and value. */
 const entryOverheadBytes = 64;
 
 /** Settings of a {@link MemoryBackend}. */

@@ -23,7 +23,7 @@ function prefixOf(key: Uint8Array): number {
   return 1 + (key[0] as number) * 257 + (key.length === 1 ? 0 : 1 + (key[1] as number));
 }
 
-/** Such a map. It keeps keys and values as it is given them: they must not change. */
+/** The map keeps keys and values by reference, so they must not change. */
 export class SplitTree<V> {
   /** In order. */
   private readonly parts: Part<V>[] = [];
@@ -104,7 +104,7 @@ export class SplitTree<V> {
   }
 }
 
-/** One walk after the other. */
+/** Iterates over several cursors in sequence. */
 class ChainedCursor<V> implements SplitCursor<V> {
   key: Uint8Array = noBytes;
   value!: V;
@@ -130,6 +130,6 @@ class ChainedCursor<V> implements SplitCursor<V> {
     return null;
   }
 
-  /** Nothing to give back. */
+  /** The cursor holds no resources. */
   close(): void {}
 }
