@@ -224,7 +224,7 @@ describe("archive on SeaweedFS", { skip: noSeaweedFs, timeout: 180_000, concurre
           "status",
           url,
           "--archive-secret-file",
-          secretFile(context, Buffer.from(text, "utf16le")),
+          secretFile(context, Buffer.from(text)),
         );
       },
     );

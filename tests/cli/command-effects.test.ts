@@ -560,7 +560,7 @@ describe("commands on a dedicated member", () => {
     const logs = join(dir, "logs");
     mkdirSync(logs);
     writeFileSync(join(logs, "A.LOG"), logOf("a"));
-    writeFileSync(join(logs, "B.TXT.GZ"), gzipSync(Buffer.from(`\ufeff${logOf("b")}`, "utf16le")));
+    writeFileSync(join(logs, "B.TXT.GZ"), gzipSync(Buffer.from(`\ufeff${logOf("b")}`)));
     writeFileSync(join(dir, "target"), logOf("c"));
     symlinkSync(join(dir, "target"), join(logs, "c.log"));
     writeFileSync(join(logs, "notes.txt"), "not a log\n");
@@ -570,6 +570,10 @@ describe("commands on a dedicated member", () => {
     const packed = gzipSync(logOf("d"));
     assert.deepEqual(namesIn((await shell.run("doctor -w json --logs -", { stdin: packed })).stdout), ["d"]);
     await shell.fails("doctor --logs -", /cannot be read/, { stdin: packed.subarray(0, -9) });
+    for (const mark of ["", "\ufeff"])
+      await shell.fails("doctor --logs -", /not UTF-8 text/, {
+        stdin: Buffer.from(mark + logOf("d"), "utf16le"),
+      });
     await shell.fails(["doctor", "--logs", ""], /bad --logs ""/);
     if (!isInstalled("mkfifo")) return;
     const pipe = join(dir, "pipe");

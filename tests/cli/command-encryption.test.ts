@@ -39,9 +39,9 @@ test(
     assert.equal((await newKey("one", file)).code, 0);
     assert.deepEqual([namesIn(file), statSync(file).mode & 0o777], [["one"], 0o600]);
 
-    // Saved by PowerShell, readable by the service's group, and reached through a link.
+    // Saved on Windows, readable by the service's group, and reached through a link.
     const before = readFileSync(file, "utf8").replace("\n", "\r\n");
-    writeFileSync(file, `\ufeff${before}`, "utf16le");
+    writeFileSync(file, `\ufeff${before}`);
     chmodSync(file, 0o640);
     if (process.getuid?.() === 0) chownSync(file, 1234, 5678);
     const { uid, gid } = statSync(file);

@@ -66,7 +66,7 @@ function pipeAt(path: string): string {
   return path;
 }
 
-/** A text in the encodings that editors and shells use. */
+/** A text as editors and shells save it. */
 function savedForms(text: string): readonly Buffer[] {
   const windows = `\ufeff${text}\n`.replaceAll("\n", "\r\n");
   return [
@@ -74,8 +74,6 @@ function savedForms(text: string): readonly Buffer[] {
     Buffer.from(text.trimEnd()),
     Buffer.from(text.replaceAll("\n", " \n  ")),
     Buffer.from(windows),
-    Buffer.from(windows, "utf16le"),
-    Buffer.from(windows, "utf16le").swap16(),
   ];
 }
 
@@ -157,7 +155,7 @@ test(
 );
 
 test(
-  "exports and snapshots are read in any common encoding, and work through pipes",
+  "exports and snapshots are read as editors save them, and work through pipes",
   withPipes,
   async (context) => {
     const { client, at } = await filled(context, 3);
@@ -178,6 +176,8 @@ test(
     assert.equal((await client.get("leased"))?.lease, -77n);
     const cut = await runCommand(["import", "--file", "-", ...at], { stdin: text.slice(0, 400) });
     assert.deepEqual([cut.code, cut.stderr], [3, "Error: standard input: line 2: invalid JSON\n"]);
+    const wide = await runCommand(["import", "--file", "-", ...at], { stdin: Buffer.from(text, "utf16le") });
+    assert.match(wide.stderr, /line 1: it is not UTF-8 text/);
 
     const snapshot = Buffer.from(await succeeds(["snapshot", "save", "-", ...at]), "latin1");
     const status = await succeeds(["snapshot", "status", "-"], snapshot);
@@ -255,7 +255,7 @@ test(
   },
 );
 
-test("certificates and keys are read in any common encoding, and from a pipe", withPipes, async (context) => {
+test("certificates and keys are read as editors save them, and from a pipe", withPipes, async (context) => {
   const dir = scratch(context);
   const { flags, client } = await onlyMember(dir);
   const url = client.replace("http:", "https:");

@@ -98,7 +98,7 @@ test("a folder of plain or compressed logs yields a report, JSON and an exit cod
   const dir = scratch(context);
   mkdirSync(join(dir, "logs"), { recursive: true });
   writeFileSync(join(dir, "logs", "a.log.1.gz"), gzipSync(line("a", "01.000", 2, "became-leader")));
-  writeFileSync(join(dir, "logs", "b.log"), `\ufeff${line("b", "01.000", 2, "became-leader")}`, "utf16le");
+  writeFileSync(join(dir, "logs", "b.log"), `\ufeff${line("b", "01.000", 2, "became-leader")}`);
   const report = await runCommand(["doctor", "--logs", join(dir, "logs")]);
   assert.equal(report.code, 2);
   assert.match(report.stdout, /^CRITICAL {2}a and b both became leader in term 2/);

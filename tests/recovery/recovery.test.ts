@@ -135,7 +135,7 @@ describe("three members", () => {
   test("a baseline is read as PowerShell saves it", () => {
     const load = { seconds: 1, workers: 4, valueBytes: 256 };
     const saved = join(cluster.directory, "BASELINE.JSON");
-    writeFileSync(saved, `\ufeff${readFileSync(baseline, "utf8")}\r\n\r\n`, "utf16le");
+    writeFileSync(saved, `\ufeff${readFileSync(baseline, "utf8")}\r\n\r\n`);
     assert.deepEqual(readBaseline(saved, load), readBaseline(baseline, load));
     writeFileSync(saved, JSON.stringify({ ...readBaseline(baseline, load), load: null }));
     assert.throws(() => readBaseline(saved, load), /is not a baseline file/);

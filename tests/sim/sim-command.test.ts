@@ -195,7 +195,7 @@ test("any invalid YAML is a one-line usage error", async () => {
   assert.match(stderr, /^quorate: .*not valid YAML: .* at line 2, column 1\n$/);
 });
 
-test("a scenario is read in any common encoding, and from standard input", async () => {
+test("a scenario is read as editors save it, and from standard input", async () => {
   const load = (path: string) => loadScenarios(path, makeExperiment());
   const yaml = "name: saved\nmembers: 1\nsafetyMs: 200\n";
   const json = '{\n"name": "saved", "members": 1, "safetyMs": 200\n}\n';
@@ -208,10 +208,10 @@ test("a scenario is read in any common encoding, and from standard input", async
     ["d.txt", yaml],
     ["e", json],
   ] as const) {
-    for (const encoding of ["utf8", "utf16le"] as const) {
-      writeFileSync(join(folder, name), `\ufeff${text}\n\n`.replaceAll("\n", "\r\n"), encoding);
-      assert.deepEqual(await load(join(folder, name)), expected, `${name} in ${encoding}`);
-    }
+    writeFileSync(join(folder, name), `\ufeff${text}\n\n`.replaceAll("\n", "\r\n"));
+    assert.deepEqual(await load(join(folder, name)), expected, name);
+    writeFileSync(join(folder, name), text, "utf16le");
+    await assert.rejects(load(join(folder, name)), /not UTF-8 text/);
   }
   const piped = spawnSync(process.execPath, [program, "sim", "--scenario", "-"], {
     input: yaml,

@@ -14,19 +14,17 @@ export function formerSecretsOf(texts: readonly string[]): readonly string[] {
 /** The readings of the first text that stay in use where they encrypt the head. */
 export function formerHeadSecretsOf(text: string): readonly string[] {
   return [
-    ...earlierTextsOf(text).slice(0, 4),
+    ...earlierTextsOf(text).slice(0, 6),
     ...(text.includes("-----") ? secretLinesOf(text).slice(0, 1) : []),
   ];
 }
 
-/** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. The reader of files drops carriage returns, which an option kept. */
+/** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. Release 0.4 kept the carriage returns of an option. */
 function earlierTextsOf(text: string): readonly string[] {
   const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;
   const shorter =
     breaks[0] === breaks[1] ? [] : [text.slice(0, breaks[1]).trim(), text.slice(breaks[0]).trim()];
-  return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
-}
-
-function withCrLf(text: string): string {
-  return text.replaceAll(/\r?\n/g, "\r\n");
+  return [text, ...shorter].flatMap((one) =>
+    ["\n", "\r\n"].map((ending) => one.replaceAll(/\r?\n/g, ending)).concat(one),
+  );
 }

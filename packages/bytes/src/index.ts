@@ -28,6 +28,6 @@ export {
   writeU64be,
   writeVarint,
 } from "./numbers.ts";
-export { decodeSavedText, normalizePem, savedEncoding } from "./saved-text.ts";
+export { normalizePem } from "./saved-text.ts";
 export { Slab } from "./slab.ts";
 export { decodeText, encodeText, printableText } from "./text.ts";

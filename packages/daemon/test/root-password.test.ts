@@ -16,6 +16,7 @@ test("a file that holds no password is rejected, and not quoted", () => {
     ["", /is empty/],
     ["\ufeff\r\n", /is empty/],
     ["hidden\nhidden", /one line/],
+    [Buffer.from("hidden", "utf16le").toString(), /not UTF-8 text/],
     ["hidden".repeat(13), /at most 72 bytes/],
   ];
   for (const [file, expected] of cases) {

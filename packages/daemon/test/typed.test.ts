@@ -118,22 +118,25 @@ test("a YAML alias without an anchor is an error; choices and section keys are c
   assert.equal(settings({ args: "--config-file f", yaml }).server.clusterState, "existing");
 });
 
-test("a configuration file may be UTF-8 or UTF-16 with a BOM, with any line endings, but not empty", () => {
+test("a configuration file is UTF-8, with or without a BOM, with any line endings, and not empty", () => {
   const text = "name: ü\ndata-dir: d\n";
   const mark = "\uFEFF";
   const swapped = Buffer.from(mark + text, "utf16le").swap16();
   for (const bytes of [
     Buffer.from(text),
     Buffer.from(mark + text),
-    Buffer.from(mark + text, "utf16le"),
-    swapped,
     Buffer.from(text.replaceAll("\n", "\r\n")),
     Buffer.from(text.replaceAll("\n", "\r")),
   ])
     assert.deepEqual(fromFile(decodeConfig(bytes, "f")), ["name=ü", "data-dir=d"], bytes.toString("latin1"));
-  for (const bytes of [Buffer.from(text, "latin1"), Buffer.from(text, "utf16le")])
+  for (const bytes of [
+    Buffer.from(text, "latin1"),
+    Buffer.from(text, "utf16le"),
+    Buffer.from(mark + text, "utf16le"),
+    swapped,
+  ])
     assert.throws(() => decodeConfig(bytes, "f"), {
-      message: /^--config-file f: the file is not UTF-8 text; save it/,
+      message: /^--config-file f: it is not UTF-8 text; save it/,
     });
   for (const nothing of ["", " \n\n", "# name: a\n  # data-dir: b", mark])
     assert.throws(() => decodeConfig(Buffer.from(nothing), "f"), {

@@ -1,9 +1,9 @@
 /**
- * Reads a whole file, pipe or device that a user has named. It counts the bytes as they arrive, because only a regular file has a size.
- * This entry needs Node.
+ * Reads a whole file, pipe or device that a user has named, and decodes it. It counts the bytes as they arrive, because only a regular
+ * file has a size. This entry needs Node.
  */
 
-import { InputLimitError, inputBytesMax, tooLarge } from "./input-limits.ts";
+import { inputBytesMax, tooLarge } from "./input-limits.ts";
 
 const chunkBytes = 64 * 1024;
 
@@ -44,7 +44,22 @@ export function readBoundedSync(source: string | number, bytesMax: number = inpu
   }
 }
 
-/** Why a read has failed, without the path: the limit, or the system's code. */
+/** The error text for input in another encoding. */
+export const notUtf8Text = "it is not UTF-8 text; save it in that encoding";
+
+/** The text of a file, without a byte order mark. @throws Error if it is not UTF-8 */
+export function decodeFileText(bytes: Uint8Array): string {
+  try {
+    // Zero bytes are valid UTF-8, but no text has them. UTF-16 does.
+    if (!bytes.includes(0)) return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    // Node's message names no remedy.
+  }
+  throw new Error(notUtf8Text);
+}
+
+/** Why a read has failed, without the path: the system's code, or else the message. */
 export function readFailureOf(error: unknown): string {
-  return error instanceof InputLimitError ? error.message : String((error as NodeJS.ErrnoException).code);
+  const { code, message } = error as NodeJS.ErrnoException;
+  return code ?? message;
 }

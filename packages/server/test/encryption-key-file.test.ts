@@ -27,30 +27,36 @@ function scratch(context: TestContext): string {
   return dir;
 }
 
-test("a key file yields the same keys in every common encoding", options, async (context) => {
-  const path = join(scratch(context), "KEYS.TXT");
-  const wide = Buffer.from(`\ufeff${lines.join("\r\n")}\r\n`, "utf16le");
-  const saved = {
-    "no final newline": lines.join("\n"),
-    "CRLF and blank lines": `\r\n${lines.join("\r\n")}\r\n\r\n  \r\n`,
-    CR: `# keys\r${lines.join("\r")}\r`,
-    "BOM before a key": `\ufeff${lines.join("\n")}\n`,
-    "BOM before a comment": `\ufeff# keys\n${lines.join("\n")}\n`,
-    "tabs and comments": lines.map((line) => `\t${line.replace(" ", "\t")}  # a note`).join("\n"),
-    "lower-case hex, URL-safe base64": `New ${"ab".repeat(32)}\nold ${Buffer.alloc(32, 0xfb).toString("base64url")}`,
-    "UTF-16 LE": wide,
-    "UTF-16 BE": Buffer.from(wide).swap16(),
-  };
-  const expected = [
-    { id: "New", secret: new Uint8Array(32).fill(0xab) },
-    { id: "old", secret: new Uint8Array(32).fill(0xfb) },
-  ];
-  for (const [way, content] of Object.entries(saved)) {
-    writeFileSync(path, content, { mode: 0o600 });
-    assert.deepEqual(await readKeys({ kind: "file", path }), expected, way);
-  }
-  assert.deepEqual(await readKeys({ kind: "command", words: ["cat", path] }), expected);
-});
+test(
+  "a key file yields the same keys as editors save it, and UTF-16 is rejected",
+  options,
+  async (context) => {
+    const path = join(scratch(context), "KEYS.TXT");
+    const wide = Buffer.from(`\ufeff${lines.join("\r\n")}\r\n`, "utf16le");
+    const saved = {
+      "no final newline": lines.join("\n"),
+      "CRLF and blank lines": `\r\n${lines.join("\r\n")}\r\n\r\n  \r\n`,
+      CR: `# keys\r${lines.join("\r")}\r`,
+      "BOM before a key": `\ufeff${lines.join("\n")}\n`,
+      "BOM before a comment": `\ufeff# keys\n${lines.join("\n")}\n`,
+      "tabs and comments": lines.map((line) => `\t${line.replace(" ", "\t")}  # a note`).join("\n"),
+      "lower-case hex, URL-safe base64": `New ${"ab".repeat(32)}\nold ${Buffer.alloc(32, 0xfb).toString("base64url")}`,
+    };
+    const expected = [
+      { id: "New", secret: new Uint8Array(32).fill(0xab) },
+      { id: "old", secret: new Uint8Array(32).fill(0xfb) },
+    ];
+    for (const [way, content] of Object.entries(saved)) {
+      writeFileSync(path, content, { mode: 0o600 });
+      assert.deepEqual(await readKeys({ kind: "file", path }), expected, way);
+    }
+    assert.deepEqual(await readKeys({ kind: "command", words: ["cat", path] }), expected);
+    for (const content of [wide, wide.subarray(2), Buffer.from(wide).swap16()]) {
+      writeFileSync(path, content);
+      await assert.rejects(readKeys({ kind: "file", path }), /KEYS\.TXT: it is not UTF-8 text; save it/);
+    }
+  },
+);
 
 test("an invalid key file is named in the error", options, async (context) => {
   const dir = scratch(context);

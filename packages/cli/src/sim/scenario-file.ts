@@ -3,8 +3,7 @@
  */
 
 import { extname } from "node:path";
-import { decodeSavedText } from "@quorate/bytes";
-import { readBounded } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readBounded } from "@quorate/foundation/bounded-read";
 import { checkJsonLimits, InputLimitError } from "@quorate/foundation/input-limits";
 import { parseScenarios, readScenarios, type Scenario, ScenarioError } from "@quorate/sim";
 import { failure } from "../command-error.ts";
@@ -15,8 +14,12 @@ export async function readScenarioFile(path: string): Promise<readonly Scenario[
   const bytes = await readBounded(isStandardInput(path) ? process.stdin : path).catch((cause: unknown) => {
     throw failure(`${path} cannot be read: ${(cause as Error).message}`, { cause });
   });
-  const text = decodeSavedText(bytes);
-  if (text === null) throw new ScenarioError("", null, "it is not text; save it as UTF-8");
+  let text: string;
+  try {
+    text = decodeFileText(bytes).replaceAll(/\r\n?/g, "\n");
+  } catch (error) {
+    throw new ScenarioError("", null, (error as Error).message);
+  }
   const extension = extname(path).toLowerCase();
   // A pipe has no extension.
   const isJson = extension === ".json" || (!/^\.ya?ml$/.test(extension) && text.trimStart().startsWith("{"));

@@ -1,9 +1,8 @@
 /**
- * Decodes a configuration file from the encodings that etcd accepts: UTF-8, and UTF-16 with a byte order mark.
+ * Reads the text of a configuration file.
  */
 
-import { decodeSavedText } from "@quorate/bytes";
-import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { configError } from "../daemon-error.ts";
 
@@ -22,9 +21,12 @@ export function readConfigText(path: string): string {
 
 /** See {@link readConfigText}. */
 export function decodeConfig(bytes: Uint8Array, path: string): string {
-  const text = decodeSavedText(bytes);
-  if (text === null)
-    throw configError(`--config-file ${path}: the file is not UTF-8 text; save it in that encoding`);
+  let text: string;
+  try {
+    text = decodeFileText(bytes).replaceAll(/\r\n?/g, "\n");
+  } catch (error) {
+    throw configError(`--config-file ${path}: ${readFailureOf(error)}`);
+  }
   if (text.split("\n").every((line) => /^\s*(?:#|$)/.test(line))) {
     throw configError(
       `--config-file ${path}: the file has no settings, so the member would be named "default" and store its data in ./default.etcd; set at least its name, or omit --config-file`,

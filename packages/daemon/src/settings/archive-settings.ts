@@ -2,8 +2,7 @@
  * The flags of continuous backup.
  */
 
-import { decodeSavedText } from "@quorate/bytes";
-import { readFailureOf } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readFailureOf } from "@quorate/foundation/bounded-read";
 import type { ServerSettings } from "@quorate/server";
 import { flagNamed } from "../config/flag-table.ts";
 import type { FlagValues } from "../config/flag-values.ts";
@@ -30,19 +29,15 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
     throw configError(`${values.shown(stray)} needs --archive with a bucket or a directory`);
   }
   const path = secretPath(values, "archive-secret-file");
-  let text: string | null = "";
+  let text = "";
   try {
-    if (path !== "") text = decodeSavedText(readFile(path));
+    if (path !== "") text = decodeFileText(readFile(path));
   } catch (error) {
     const why = readFailureOf(error);
-    throw configError(
-      `${values.shown("archive-secret-file")}: the file cannot be read (${why}); create it with: openssl rand -hex 32 > FILE, and keep a copy elsewhere`,
-    );
+    const remedy =
+      why === "ENOENT" ? "; create it with: openssl rand -hex 32 > FILE, and keep a copy elsewhere" : "";
+    throw configError(`${values.shown("archive-secret-file")}: the file cannot be read (${why})${remedy}`);
   }
-  if (text === null)
-    throw configError(
-      `${values.shown("archive-secret-file")}: the file must be text, with one secret per line`,
-    );
   return {
     archive: {
       url,

@@ -4,7 +4,7 @@
 
 import { normalizePem } from "@quorate/bytes";
 import { parseDurationMs } from "@quorate/foundation";
-import { readFailureOf } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readFailureOf } from "@quorate/foundation/bounded-read";
 import {
   type AuthSettings,
   type JwtSettings,
@@ -57,13 +57,13 @@ export function readRootPassword(
   };
   let rootPassword: string;
   try {
-    rootPassword = decodeSecret(readFile(path));
+    rootPassword = decodeFileText(readFile(path)).trim();
   } catch (error) {
     const why = readFailureOf(error);
     return why === "ENOENT" ? { rootPassword: null } : fail(`the file cannot be read (${why})`);
   }
   if (rootPassword === "") fail("the file is empty");
-  if (/[\p{Cc}\ufffd]/u.test(rootPassword)) fail("the file must be one line of text");
+  if (/\p{Cc}/u.test(rootPassword)) fail("the file must be one line of text");
   if (Buffer.byteLength(rootPassword) > passwordBytesMax)
     fail(`a password may have at most ${passwordBytesMax} bytes`);
   return { rootPassword };
@@ -80,12 +80,6 @@ export function secretPath(
   throw configError(
     `--${flag} or ${variable} is empty, as if a variable were unset; give it the path of a file, or leave it out`,
   );
-}
-
-/** The text of a file with a secret, without a byte order mark and the white space around it. */
-export function decodeSecret(bytes: Uint8Array): string {
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  return new TextDecoder(isUtf16 ? "utf-16le" : "utf-8").decode(bytes).trim();
 }
 
 /** @throws DaemonError */

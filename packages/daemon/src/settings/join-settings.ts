@@ -3,14 +3,14 @@
  */
 
 import { hostname } from "node:os";
-import { readFailureOf } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readFailureOf } from "@quorate/foundation/bounded-read";
 import { isNameToJoin } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
 import type { Assignments } from "../config/assignment.ts";
 import { type FlagName, flagNamed } from "../config/flag-table.ts";
 import { FlagValues } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
-import { decodeSecret, type ReadFile, secretPath } from "./auth-settings.ts";
+import { type ReadFile, secretPath } from "./auth-settings.ts";
 import { isHttps } from "./urls.ts";
 
 type Joining = Pick<
@@ -112,9 +112,9 @@ export function readPeerSecret(
   if (listenPeerUrls.some(isHttps))
     throw configError(`${shown} replaces peer certificates; remove it, or use http:// in the peer URLs`);
   const remedy = `create it with: openssl rand -hex 32 > FILE, and give every member the same`;
-  let bytes: Uint8Array;
+  let peerSecret: string;
   try {
-    bytes = readFile(path);
+    peerSecret = decodeFileText(readFile(path)).trim();
   } catch (error) {
     const why = readFailureOf(error);
     if (why === "ENOENT" && values.isOn("insecure")) return {};
@@ -122,11 +122,9 @@ export function readPeerSecret(
       `${shown}: the file cannot be read (${why}); ${remedy}${why === "ENOENT" ? ". To run without a secret, pass --insecure" : ""}`,
     );
   }
-  const peerSecret = decodeSecret(bytes);
   if (peerSecret.length < secretLengthMin || peerSecret.length > secretLengthMax)
     throw configError(
       `${shown}: the secret must have ${secretLengthMin} to ${secretLengthMax} characters; ${remedy}`,
     );
-  if (peerSecret.includes("\ufffd")) throw configError(`${shown}: the file must be text; ${remedy}`);
   return { peerSecret };
 }

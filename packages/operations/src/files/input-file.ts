@@ -76,11 +76,11 @@ function checkStart(): Transform {
     transform(chunk: Buffer, _encoding, done) {
       if (head.length >= headBytes) return done(null, chunk);
       head += chunk.toString("latin1");
-      // An export may be in UTF-16.
-      const isExport = head.replaceAll("\0", "").includes("quorate-export");
+      const isExport = head.includes("quorate-export");
       const isExpected = isExport || magics.some(([offset, magic]) => head.startsWith(magic, offset));
       if (isExpected || head.length < headBytes) done(null, chunk);
-      else done(new Error("it is neither a snapshot nor an export; check that it is the right input"));
+      else
+        done(new Error("it is neither a snapshot nor an export in UTF-8; check that it is the right input"));
     },
   });
 }

@@ -6,8 +6,9 @@ import { createHash } from "node:crypto";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { getHeapStatistics } from "node:v8";
-import { savedEncoding, startsWith } from "@quorate/bytes";
+import { startsWith } from "@quorate/bytes";
 import { toWireRange } from "@quorate/client";
+import { notUtf8Text } from "@quorate/foundation/bounded-read";
 import { InputLimitError, inputBytesMax, lineLimiter } from "@quorate/foundation/input-limits";
 import { type OpenInput, openInput } from "../files/input-file.ts";
 import type { RpcClient } from "../operation.ts";
@@ -170,8 +171,8 @@ function lineLengthMax(): number {
 
 async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string, void, undefined> {
   const buffer = Buffer.alloc(256 * 1024);
-  await handle.read(buffer.subarray(0, 2), 0);
-  const decoder = new TextDecoder(savedEncoding(buffer));
+  // Not fatal: the checksum covers every character, and an error of the parser names its line.
+  const decoder = new TextDecoder();
   const checkLines = lineLimiter(lineLengthMax());
   for (let position = 0; ; ) {
     signal.throwIfAborted();
@@ -214,6 +215,9 @@ function parseNumbered(path: string, text: string, number: number): ExportLine {
     return parseLine(text);
   } catch (cause) {
     const code = number === 1 ? "not-an-export" : "invalid-input";
-    throw new OperationError(code, `${path}: line ${number}: ${messageOf(cause)}`);
+    throw new OperationError(
+      code,
+      `${path}: line ${number}: ${/[\0\ufffd]/.test(text) ? notUtf8Text : messageOf(cause)}`,
+    );
   }
 }

@@ -76,7 +76,9 @@ async function openFile(input: HTMLInputElement): Promise<void> {
     if (file.size > scenarioBytesMax) throw new Error("the file exceeds the limit of 1 MB");
     if (/\.ya?ml$/i.test(file.name))
       throw new Error("this page reads only JSON; use quorate sim --open for YAML");
-    await openScenario(await file.text());
+    const text = await file.text();
+    if (/[\0\ufffd]/.test(text)) throw new Error("it is not UTF-8 text; save it in that encoding");
+    await openScenario(text);
   } catch (cause) {
     throw new Error(`${file.name}: ${(cause as Error).message}`, { cause });
   } finally {

@@ -6,13 +6,13 @@
  * 2026-12 3q2+7wAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
  * ```
  *
- * The text is UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. Errors never quote the content.
+ * The text is UTF-8. Errors never quote the content.
  */
 
 import { execFile } from "node:child_process";
 import { stat } from "node:fs/promises";
 import { promisify } from "node:util";
-import { readBounded } from "@quorate/foundation/bounded-read";
+import { decodeFileText, notUtf8Text, readBounded } from "@quorate/foundation/bounded-read";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
 import type { EncryptionKey } from "./value-cipher.ts";
 
@@ -34,14 +34,15 @@ const run = promisify(execFile);
 export async function readKeys(source: KeySource): Promise<readonly EncryptionKey[]> {
   if (source.kind === "file") {
     await checkFile(source.path);
-    return parseKeys(decode(await readBounded(source.path).catch(unreadable)), source.path);
+    return parseKeys(decode(await readBounded(source.path).catch(unreadable), source.path), source.path);
   }
   const [program = "", ...args] = source.words;
   const limits = { timeout: commandTimeoutMs, maxBuffer: inputBytesMax.file, encoding: "buffer" } as const;
   const output = await run(program, args, limits).catch((error: unknown) => {
     throw new Error(`the command for encryption keys, ${program}, ${describeEnd(error)}`);
   });
-  return parseKeys(decode(output.stdout), `the output of ${program}`);
+  const place = `the output of ${program}`;
+  return parseKeys(decode(output.stdout, place), place);
 }
 
 /** Describes how the program exited, without quoting its output. */
@@ -68,11 +69,12 @@ function unreadable(error: unknown): never {
   throw new Error(`the file of encryption keys cannot be read: ${(error as Error).message}`);
 }
 
-/** The text without its byte order mark. */
-function decode(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  if (first === 0xfe && second === 0xff) return new TextDecoder("utf-16be").decode(bytes);
-  return new TextDecoder(first === 0xff && second === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
+function decode(bytes: Uint8Array, place: string): string {
+  try {
+    return decodeFileText(bytes);
+  } catch {
+    throw new Error(`${place}: ${notUtf8Text}`);
+  }
 }
 
 /**
@@ -83,7 +85,7 @@ export function readKeyFileText(
   bytes: Uint8Array,
   place: string,
 ): { readonly text: string; readonly keys: readonly EncryptionKey[] } {
-  const text = decode(bytes);
+  const text = decode(bytes, place);
   return { text, keys: parseLines(text, place) };
 }
 

@@ -3,6 +3,7 @@
  */
 
 import { escapeName } from "@quorate/client/key-layout";
+import { decodeFileText } from "@quorate/foundation/bounded-read";
 import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
@@ -96,8 +97,10 @@ treats a value that fails it as missing. A value of another type than the presen
       rejectOtherFormats(output);
       if (given === undefined && io.stdin.isTTY === true)
         io.stderr.write("reading the value from the terminal; end it with Ctrl-D\n");
-      const json = given ?? decodeInput(await readAll(io.stdin));
+      const input = given ?? (await readAll(io.stdin));
+      let json: string;
       try {
+        json = typeof input === "string" ? input : decodeFileText(input);
         checkJsonLimits(json);
       } catch (error) {
         throw badArguments(`the value of "${key}": ${(error as Error).message}`);
@@ -194,15 +197,6 @@ function rejectRoundedIntegers(json: string): void {
       );
     return value;
   });
-}
-
-/** Drops the byte order mark that some editors write. */
-function decodeInput(bytes: Uint8Array): string {
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    throw badArguments("standard input is not valid UTF-8; save the value in that encoding");
-  }
 }
 
 function typeOf(value: unknown): string {

@@ -2,9 +2,8 @@
  * The arguments that the `archive` commands share: the archive, its secret and a moment.
  */
 
-import { decodeSavedText } from "@quorate/bytes";
 import { parseDaysMs } from "@quorate/foundation";
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readBoundedSync } from "@quorate/foundation/bounded-read";
 import type { ArchiveAccess } from "@quorate/operations";
 import { badArguments, messageOf } from "../command-failure.ts";
 import { type FlagValues, text, toggle } from "../flags.ts";
@@ -35,15 +34,11 @@ export function accessOf(args: readonly string[], flags: FlagValues<typeof secre
     throw badArguments("give one archive: s3://BUCKET/PREFIX, or a directory");
   const path = flags["archive-secret-file"];
   if (path === "") return { url };
-  let contents: string | null;
   try {
-    contents = decodeSavedText(readBoundedSync(path));
+    return { url, secret: decodeFileText(readBoundedSync(path)), encrypt: flags["archive-encrypt"] };
   } catch (error) {
     throw badArguments(`--archive-secret-file ${path} cannot be read: ${messageOf(error)}`);
   }
-  if (contents === null)
-    throw badArguments(`--archive-secret-file ${path} must be text, with one secret per line`);
-  return { url, secret: contents, encrypt: flags["archive-encrypt"] };
 }
 
 /** A time needs its zone, because a wrong guess would restore another moment without an error. @throws CommandFailure */

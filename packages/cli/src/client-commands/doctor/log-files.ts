@@ -1,12 +1,12 @@
 /**
- * Finds log files and reads their lines: files, folders and pipes, compressed or not, in UTF-8 or UTF-16.
+ * Finds log files and reads their lines: files, folders and pipes, compressed or not, in UTF-8.
  */
 
 import { createReadStream, existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { pipeline, Readable, type Transform } from "node:stream";
-import { TextDecoder } from "node:util";
 import { createGunzip, createZstdDecompress } from "node:zlib";
+import { notUtf8Text } from "@quorate/foundation/bounded-read";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 
 /** The first bytes of compressed files. */
@@ -58,7 +58,9 @@ export async function readLines(
   try {
     const source = path === "-" ? stdin() : createReadStream(path);
     const { head, all } = await peek(await unpacked(counted(source, onBytes)));
-    const decoder = new TextDecoder(encodingOf(head));
+    // The splitter drops zero bytes, and would hide those between the letters of UTF-16.
+    if (/[^\0]\0{1,3}[^\0]/.test(String.fromCharCode(...head.subarray(0, 64)))) throw new Error(notUtf8Text);
+    const decoder = new TextDecoder();
     const splitter = new LineSplitter(take);
     for await (const bytes of all) splitter.write(decoder.decode(bytes, { stream: true }));
     splitter.write(`${decoder.decode()}\n`);
@@ -90,11 +92,11 @@ async function unpacked(source: Chunks): Promise<Chunks> {
   return unpack === undefined ? all : pipeline(Readable.from(all), unpack(), () => undefined);
 }
 
-/** The first four bytes or more, and everything. A pipe can be read only once, and may deliver a byte at a time. */
+/** The first eight bytes or more, and everything. A pipe can be read only once, and may deliver a byte at a time. */
 async function peek(source: Chunks): Promise<{ readonly head: Uint8Array; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   let head: Uint8Array = new Uint8Array(0);
-  while (head.length < 4) {
+  while (head.length < 8) {
     const next = await chunks.next();
     if (next.done === true) break;
     head = Buffer.concat([head, next.value]);
@@ -104,12 +106,6 @@ async function peek(source: Chunks): Promise<{ readonly head: Uint8Array; readon
     yield* { [Symbol.asyncIterator]: () => chunks };
   }
   return { head, all: all() };
-}
-
-/** By the byte order mark; UTF-8 without one. */
-function encodingOf(bytes: Uint8Array): string {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return "utf-16le";
-  return bytes[0] === 0xfe && bytes[1] === 0xff ? "utf-16be" : "utf-8";
 }
 
 /** The rest of a longer line is dropped, so that a file without line endings does not fill the memory. */

@@ -2,8 +2,7 @@
  * The baseline file of `recover-check`: the metrics of an earlier run.
  */
 
-import { decodeSavedText } from "@quorate/bytes";
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
+import { decodeFileText, readBoundedSync } from "@quorate/foundation/bounded-read";
 import type { LoadMetrics, LoadShape } from "@quorate/operations";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 
@@ -28,7 +27,7 @@ export type Baseline = {
 export function readBaseline(path: string, load: LoadShape): Baseline | null {
   let text: string;
   try {
-    text = decodeSavedText(readBoundedSync(path)) ?? "";
+    text = decodeFileText(readBoundedSync(path));
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw new CommandFailure(clientExitCode.io, `--baseline ${path}: ${messageOf(cause)}`, { cause });

@@ -31,8 +31,9 @@ export async function promptPassword(io: CommandIo, prompt: string, otherwise = 
       );
       lines.once("close", () => reject(badArguments(otherwise)));
     });
-    // Every invalid UTF-8 byte decodes to this, so different passwords would be equal.
-    if (line.includes("\ufffd")) throw badArguments("the password is not valid UTF-8; type it in UTF-8");
+    // Every invalid UTF-8 byte decodes to this, so different passwords would be equal. UTF-16 has zero bytes.
+    if (/[\0\ufffd]/.test(line))
+      throw badArguments("the password is not valid UTF-8; give it in that encoding");
     // A file from a Windows editor starts with a byte order mark.
     return line.replace(/^\ufeff/, "");
   } finally {
