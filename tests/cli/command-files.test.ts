@@ -269,7 +269,8 @@ test("certificates and keys are read as editors save them, and from a pipe", wit
   const [certificate, key, jwt] = [join(dir, "CERT.PEM"), join(dir, "KEY.PEM"), join(dir, "JWT.PEM")];
   const pipe = pipeAt(join(dir, "pipe"));
   for (const [form, bytes] of savedForms(made("client.crt")).entries()) {
-    if (form === 0 || form === 1) continue;
+    // Node reads no indented PEM.
+    if (form === 0 || form === 2) continue;
     const keyFile = form === 3 ? pipe : key;
     writeFileSync(certificate, bytes);
     writeFileSync(jwt, savedForms(String(signing))[form] ?? "");
@@ -286,6 +287,9 @@ test("certificates and keys are read as editors save them, and from a pipe", wit
   writeFileSync(certificate, "no certificate");
   const refused = await runCommand(["get", "k", "--endpoints", url, "--cacert", certificate]);
   assert.match(refused.stderr, /--cacert \S+CERT\.PEM is not a PEM file/);
+  writeFileSync(certificate, made("client.crt").replaceAll(/^/gm, "  "));
+  const indented = await runCommand(["get", "k", "--endpoints", url, "--cacert", certificate]);
+  assert.match(indented.stderr, /each -----BEGIN at the start of a line/);
 });
 
 test("--max-request-bytes 256 limits requests, and the member works", limits, async (context) => {

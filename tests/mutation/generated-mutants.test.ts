@@ -23,8 +23,8 @@ test("covering tests: report the test that kills a mutant, and the number of cov
   const tests = await CoveringTests.measured(1, ["packages/bytes"]);
   const found = await tests.judge(bugIn("byte-string.ts", "left.length === right.length &&", "false &&"), 60);
   assert.ok(found.killedBy?.includes(": (") === false && found.files > 0, `${found.files} files`);
-  // PEM files are tested where they are used.
-  const missed = await tests.judge(bugIn("saved-text.ts", "line.trim()", "line"), 60);
+  // The bound reader is tested where it is used.
+  const missed = await tests.judge(bugIn("record-reader.ts", "text === null", "false"), 60);
   assert.deepEqual(missed, { killedBy: null, files: 0 });
 });
 

@@ -28,6 +28,5 @@ export {
   writeU64be,
   writeVarint,
 } from "./numbers.ts";
-export { normalizePem } from "./saved-text.ts";
 export { Slab } from "./slab.ts";
 export { decodeText, encodeText, printableText } from "./text.ts";

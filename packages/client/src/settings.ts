@@ -194,6 +194,10 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
   warnOfUnknownOptions("the client", options, clientOptionNames);
   if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
     throw invalid('no endpoints were given; pass a list, such as endpoints: ["127.0.0.1:2379"]');
+  // Node skips a CA that it cannot parse, and the server would then seem to be at fault.
+  const ca = options.tls?.ca ?? "";
+  if (/\0|[^\n\ufeff]-----BEGIN /.test(typeof ca === "string" ? ca : new TextDecoder().decode(ca)))
+    throw invalid("the CA certificates must be PEM in UTF-8, with each -----BEGIN at the start of a line");
   const { onEvent, dial } = options;
   const settings: Settings = {
     addresses: options.endpoints.map((url: string) =>

@@ -122,8 +122,8 @@ describe("keys of signed tokens", () => {
     ["HS512", { privateKey: randomBytes(63) }, /at least 64 bytes, not of 63/],
     ["ES256", { privateKey }, /priv-key is of type rsa; ES256 needs ec prime256v1/],
     ["ES384", filesOf(curve("P-256")), /of type ec prime256v1; ES384 needs ec secp384r1/],
-    ["RS256", { privateKey: Buffer.from("secret") }, /^priv-key is not a key in PEM format$/],
-    ["RS256", { publicKey: privateKey.subarray(0, 40) }, /^pub-key is not a key in PEM format$/],
+    ["RS256", { privateKey: Buffer.from("secret") }, /^priv-key is not a key in PEM format; save it/],
+    ["RS256", { publicKey: privateKey.subarray(0, 40) }, /^pub-key is not a key in PEM format; save it/],
     ["RS256", { publicKey, privateKey: filesOf(generateRsa()).privateKey }, /is not the public key/],
     ["RS256", filesOf(generateKeyPairSync("rsa", { modulusLength: 1024 })), /has 1024 bits/],
   ];

@@ -172,7 +172,7 @@ describe("credential files", () => {
     assert.deepEqual(told.slice(0, 1), ["CN=first"]);
     assert.match(
       told.slice(1).join(),
-      /^\S+key cannot be used: .*; it must be PEM or DER; the old files stay/,
+      /^\S+key cannot be used: .*; it must be PEM or DER, and PEM must be UTF-8 and not indented; the old files stay/,
     );
     await rm(directory, { recursive: true });
   });

@@ -6,7 +6,6 @@
  */
 
 import { existsSync, statSync } from "node:fs";
-import { normalizePem } from "@quorate/bytes";
 import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import { duration, type Flags, type FlagValues, parseFlagValue, text, toggle, wantedOf } from "./flags.ts";
@@ -164,12 +163,14 @@ function readPem(path: string, flag: string): Uint8Array | null {
   if (statSync(path).isDirectory()) throw badArguments(`${flag} ${path} is a directory; name a PEM file`);
   let pem: Buffer;
   try {
-    pem = Buffer.from(normalizePem(readBoundedSync(path)));
+    pem = readBoundedSync(path);
   } catch (error) {
     throw badArguments(`${flag} ${path} cannot be read: ${readFailureOf(error)}`);
   }
   if (!pem.includes("-----BEGIN "))
-    throw badArguments(`${flag} ${path} is not a PEM file; convert DER with openssl x509 or openssl pkey`);
+    throw badArguments(
+      `${flag} ${path} is not a PEM file in UTF-8; save it in that encoding, or convert DER with openssl x509 or openssl pkey`,
+    );
   return pem;
 }
 

@@ -13,7 +13,6 @@ import {
   Metadata,
   type ServiceError,
 } from "@grpc/grpc-js";
-import { normalizePem } from "@quorate/bytes";
 import { decode, type Method } from "@quorate/etcd-api";
 import { type Deadline, setDeadline, timerMsMax, withDeadline } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -451,7 +450,7 @@ function preparedBy(prepare: NonNullable<EndpointAddress["prepare"]>): ChannelCr
 }
 
 function pem(text: string | Uint8Array | undefined): Buffer | null {
-  return text === undefined ? null : Buffer.from(normalizePem(Buffer.from(text)));
+  return text === undefined ? null : Buffer.from(text);
 }
 
 function settle<T>(make: () => T, resolve: (value: T) => void, reject: (error: ClientError) => void): void {

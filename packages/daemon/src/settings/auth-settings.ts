@@ -2,7 +2,6 @@
  * Users, tokens and the audit log, from flags.
  */
 
-import { normalizePem } from "@quorate/bytes";
 import { parseDurationMs } from "@quorate/foundation";
 import { decodeFileText, readFailureOf } from "@quorate/foundation/bounded-read";
 import {
@@ -135,8 +134,7 @@ function readJwt(
     const path = options.get(option);
     if (path === undefined) return null;
     try {
-      // Every byte of a secret counts, as in etcd.
-      return method.startsWith("HS") ? readFile(path) : normalizePem(readFile(path));
+      return readFile(path);
     } catch (error) {
       return fail(`${option} ${path} cannot be read: ${(error as Error).message}`);
     }

@@ -123,7 +123,7 @@ function readKey(read: (pem: Buffer) => KeyObject, pem: Uint8Array, name: string
     return read(Buffer.from(pem));
   } catch {
     // The library's message may quote the file.
-    throw new Error(`${name} is not a key in PEM format`);
+    throw new Error(`${name} is not a key in PEM format; save it as UTF-8, without indentation`);
   }
 }
 

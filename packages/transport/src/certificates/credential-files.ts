@@ -8,7 +8,6 @@
 
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
-import { normalizePem } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import { readBounded } from "@quorate/foundation/bounded-read";
 import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
@@ -280,7 +279,9 @@ async function readAuthorities(caFile: string): Promise<readonly X509Certificate
     blocksOf(file, "CERTIFICATE").map((block) => new X509Certificate(block)),
   );
   if (authorities.length === 0)
-    throw new Error(`${caFile} holds no certificate; it must contain the CA certificates`);
+    throw new Error(
+      `${caFile} holds no certificate; it must contain the CA certificates, as DER or as PEM in UTF-8`,
+    );
   return authorities;
 }
 
@@ -303,7 +304,7 @@ async function readWith<T>(
 ): Promise<T> {
   let contents: Buffer;
   try {
-    contents = Buffer.from(normalizePem(await contentsOf(file, bytesMax)));
+    contents = await contentsOf(file, bytesMax);
   } catch (error) {
     const remedy =
       error instanceof InputLimitError ? "" : "; check that it exists and that this user may read it";
@@ -312,8 +313,11 @@ async function readWith<T>(
   try {
     return parse(contents);
   } catch (error) {
-    throw new Error(`${file} cannot be used: ${errorMessage(error)}; it must be PEM or DER`, {
-      cause: error,
-    });
+    throw new Error(
+      `${file} cannot be used: ${errorMessage(error)}; it must be PEM or DER, and PEM must be UTF-8 and not indented`,
+      {
+        cause: error,
+      },
+    );
   }
 }
