@@ -51,24 +51,19 @@ describe("binary arguments", () => {
     assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "OK", "OK", ...listed, "1", "one"], stderr);
   });
 
-  test("a Node launcher passes the bytes on, and under npm they are rejected", {
+  test("under npm, bytes that are not UTF-8 are rejected", {
     skip: !existsSync("/proc/self/cmdline"),
-  }, async () => {
-    // Like the relaunch from an older Node, which has already decoded the arguments.
+  }, () => {
+    // Like npm, which has already decoded the arguments.
     const launcher = `
       const { spawnSync } = require("node:child_process");
       process.exitCode = spawnSync(process.execPath, [process.env.BIN, ...process.argv.slice(1)], { stdio: "inherit" }).status;`;
     const script = `"$NODE" -e "$LAUNCHER" -- put "$(printf 'through\\377')" one --endpoints "$CLIENT"`;
     const env = { NODE: process.execPath, BIN: program, CLIENT: client, LAUNCHER: launcher };
-    const run = (more: Readonly<Record<string, string>>) =>
-      spawnSync("sh", ["-c", script], {
-        env: { PATH: process.env["PATH"], ...env, ...more },
-        encoding: "latin1",
-      });
-    const { stdout, stderr } = run({});
-    assert.equal(stdout, "OK\n", stderr);
-    assert.equal(await call("get", "through", "--prefix"), "through\xff\none\n");
-    const byNpm = run({ npm_command: "exec" });
+    const byNpm = spawnSync("sh", ["-c", script], {
+      env: { PATH: process.env["PATH"], ...env, npm_command: "exec" },
+      encoding: "latin1",
+    });
     assert.equal(byNpm.status, 128);
     assert.match(byNpm.stderr, /not valid UTF-8, and this system cannot pass such bytes/);
   });

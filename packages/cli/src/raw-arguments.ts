@@ -26,13 +26,10 @@ export function rawArguments(): string[] {
   // Only then can bytes have been lost.
   if (!args.some((arg) => arg.includes(replacement))) return args;
   if (passed !== undefined) return restoreArguments(args, Buffer.from(passed, "base64"));
-  const own = restoreArguments(args, readCommandLine("self"));
-  if (!own.some((arg) => arg.includes(replacement))) return own;
-  // The character was typed, or a Node launcher has already decoded the arguments. The launcher's command line would
-  // show which, but npm overwrites it.
-  if (process.env["npm_command"] === "exec") return restoreArguments(args, null);
-  const launcher = readCommandLine(process.ppid);
-  return isSameLine(args, launcher) ? restoreArguments(args, launcher) : own;
+  const own = restoreArguments(args, readCommandLine());
+  // npm has already decoded the arguments, so a replacement character that it passes on may stand for any byte.
+  const isDecoded = process.env["npm_command"] === "exec" && own.some((arg) => arg.includes(replacement));
+  return isDecoded ? restoreArguments(args, null) : own;
 }
 
 /**
@@ -48,14 +45,9 @@ export function restoreArguments(args: readonly string[], raw: Buffer | null): s
   });
 }
 
-function isSameLine(args: readonly string[], raw: Buffer | null): raw is Buffer {
-  const found = raw === null ? [] : splitAtZeros(raw).slice(-args.length);
-  return found.length === args.length && found.every((bytes, at) => bytes.toString("utf8") === args[at]);
-}
-
-function readCommandLine(process: number | "self"): Buffer | null {
+function readCommandLine(): Buffer | null {
   try {
-    return readFileSync(`/proc/${process}/cmdline`);
+    return readFileSync("/proc/self/cmdline");
   } catch {
     return null;
   }
