@@ -23,18 +23,19 @@ export function readTraceparent(text: string | null, state: string | null = null
 
 /** A span's context as a `traceparent` header. */
 export function writeTraceparent({ traceId, spanId, traceFlags }: SpanContext): string {
-  return `00-${traceId}-${spanId}-${hexOf(Uint8Array.of(traceFlags))}`;
+  return `00-${traceId}-${spanId}-${Buffer.of(traceFlags).toString("hex")}`;
 }
 
 /** Appends a span's context. */
 export function writeContext(writer: ByteWriter, { traceId, spanId, traceFlags }: SpanContext): void {
-  writer.raw(bytesOf(traceId)).raw(bytesOf(spanId)).u8(traceFlags);
+  writer.raw(Buffer.from(traceId, "hex")).raw(Buffer.from(spanId, "hex")).u8(traceFlags);
 }
 
 /** The context in 25 bytes; null if they are none. */
 export function readContext(bytes: Uint8Array): Context | null {
   if (bytes.length !== contextBytes) return null;
-  return remoteContext(hexOf(bytes.subarray(0, 16)), hexOf(bytes.subarray(16, 24)), bytes[24] as number);
+  const ids = Buffer.from(bytes);
+  return remoteContext(ids.toString("hex", 0, 16), ids.toString("hex", 16, 24), bytes[24] as number);
 }
 
 /** Other vendors' trace state is passed on unchanged. */
@@ -57,12 +58,4 @@ function remoteContext(
   if (/^0+$/.test(traceId) || /^0+$/.test(spanId)) return null;
   const context = { traceId, spanId, traceFlags, isRemote: true };
   return trace.setSpanContext(ROOT_CONTEXT, traceState === undefined ? context : { ...context, traceState });
-}
-
-function bytesOf(hex: string): Uint8Array {
-  return Buffer.from(hex, "hex");
-}
-
-function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex");
 }
