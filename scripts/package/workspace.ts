@@ -40,7 +40,10 @@ export function readDependencies(
   root: string,
   kind: "dependencies" | "optionalDependencies",
 ): Readonly<Record<string, string>> {
-  const all = readManifests(root).flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}));
+  const all = readManifests(root)
+    .flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}))
+    // The bundler copies the 6 kB that are used of this library, which takes 1 MB when installed.
+    .filter(([name]) => name !== "@noble/hashes");
   return Object.fromEntries(
     all
       .filter(([name]) => !name.startsWith("@quorate/") && !tracingLibraries.includes(name))

@@ -398,6 +398,7 @@ describe("installed from the packed file", () => {
       [
         "@grpc/grpc-js",
         "@js-sdsl/ordered-map",
+        "@noble/hashes",
         ...[
           "core",
           "exporter-trace-otlp-grpc",
