@@ -4,6 +4,8 @@
  * for the failure message.
  */
 
+import { bytesToHex } from "@noble/hashes/utils.js";
+
 /** Where the values come from. */
 export type StraySources = {
   /** Milliseconds since 1970 on this member's clock. */
@@ -104,6 +106,5 @@ function dateOf(now: () => number, note: (name: string) => void): DateConstructo
 function uuidOf(bytes: Uint8Array): string {
   bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40;
   bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80;
-  const hex = [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
-  return hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
+  return bytesToHex(bytes).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
 }

@@ -6,6 +6,7 @@
  * immediately restored into a new machine.
  */
 
+import { bytesToHex } from "@noble/hashes/utils.js";
 import { errorMessage } from "@quorate/foundation";
 import {
   type Command,
@@ -212,13 +213,9 @@ function fingerprint(content: string | Uint8Array): string {
 
 /** A result as the text that observations carry: as a session keeps it. */
 export function resultText({ results }: StateMachine, result: unknown): string {
-  if (results !== undefined) return hexOf(results.encode(result));
-  if (result instanceof Uint8Array) return hexOf(result);
+  if (results !== undefined) return bytesToHex(results.encode(result));
+  if (result instanceof Uint8Array) return bytesToHex(result);
   return JSON.stringify(result) ?? "null";
-}
-
-function hexOf(bytes: Uint8Array): string {
-  return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 const shownMax = 120;
@@ -230,7 +227,7 @@ export function shown(value: unknown): string {
 }
 
 function textOf(value: unknown): string {
-  if (value instanceof Uint8Array) return hexOf(value);
+  if (value instanceof Uint8Array) return bytesToHex(value);
   try {
     return JSON.stringify(value) ?? String(value);
   } catch {
