@@ -40,7 +40,6 @@ export class MemberArchive {
       host,
       bucket ?? openBucket(host, settings),
       settings.secrets,
-      settings.keptSecrets,
       settings.allowsPlain,
     );
     if (`${objects.bucket.name}${sep}`.startsWith(`${resolve(member.dataDir)}${sep}`))

@@ -11,14 +11,6 @@ export function formerSecretsOf(texts: readonly string[]): readonly string[] {
   );
 }
 
-/** The readings of the first text that stay in use where they encrypt the head. */
-export function formerHeadSecretsOf(text: string): readonly string[] {
-  return [
-    ...earlierTextsOf(text).slice(0, 6),
-    ...(text.includes("-----") ? secretLinesOf(text).slice(0, 1) : []),
-  ];
-}
-
 /** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. Release 0.4 kept the carriage returns of an option. */
 function earlierTextsOf(text: string): readonly string[] {
   const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;

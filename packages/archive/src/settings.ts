@@ -6,7 +6,7 @@ import { formatDuration } from "@quorate/foundation";
 import { describeUnknownOptions, describeUnsetOption } from "@quorate/foundation/options";
 import { settingName } from "@quorate/member/terms";
 import { ArchiveError } from "./archive-error.ts";
-import { readSecrets, type Secrets } from "./secrets.ts";
+import { readSecrets } from "./secrets.ts";
 
 /** The keys of an S3 account. */
 export type ArchiveCredentials = {
@@ -59,7 +59,9 @@ export type ArchiveSettings = ArchiveAccess & {
 };
 
 /** Validated settings. */
-export type CompleteSettings = Secrets & {
+export type CompleteSettings = {
+  /** The first encrypts, and all decrypt. */
+  readonly secrets: readonly string[];
   readonly url: string;
   readonly credentials: ArchiveCredentials | null;
   /** Whether plain text was asked for by name. */
@@ -110,7 +112,7 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   return {
     url,
     credentials,
-    ...secrets,
+    secrets,
     allowsPlain: encrypt === false,
     lagMs,
     retentionMs: duration("retention", settings.retentionMs ?? 7 * 24 * hourMs, 1000, 876_000 * hourMs),

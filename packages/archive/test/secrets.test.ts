@@ -6,7 +6,7 @@ import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import { Objects } from "../src/format/objects.ts";
-import { doubtSecret, readSecrets } from "../src/secrets.ts";
+import { readSecrets } from "../src/secrets.ts";
 import { archiveKey, scenario } from "./site.ts";
 
 const [one, two] = ["1".repeat(32), "2".repeat(32)];
@@ -16,18 +16,14 @@ const bucket = new MemoryBucket().client();
 const keyedWith = (secret: string): Objects => new Objects(host, bucket, [secret]);
 
 function objectsOf(text: string): Objects {
-  const { secrets, keptSecrets } = readSecrets(text);
-  return new Objects(host, bucket, secrets, keptSecrets);
+  return new Objects(host, bucket, readSecrets(text));
 }
 
 for (const [title, text, encrypting] of [
   ["one line", `${one}\n`, one],
   ["two lines", `${one}\r\n${two}\r\n`, one],
   ["a comment without a space", `#production-archive\n${one}`, one],
-  ["a label above the secret", `Archive secret of production\n${one}`, one],
-  ["a label without spaces", `k8s-prod-eu-west-1\n${one}`, one],
   ["Base64 above an older secret", `${"Wx+/".repeat(11)}\n${one}`, "Wx+/".repeat(11)],
-  ["a comment in another syntax", `// production archive key\n${one}`, one],
   ["one line that begins with #", `#${one}`, `#${one}`],
   ["a key in PEM form", pem, pem],
   ["Base64 with a short last line", `${one}\nAA==`, `${one}\nAA==`],
@@ -51,29 +47,28 @@ test("secrets: an archive of a whole text opens after a line is added, and throu
       );
 });
 
-test("secrets: a wrapped secret still encrypts its archive when a line is added below it", () => {
-  const [objects, former] = [objectsOf(`${pem}\n${two}`), keyedWith(pem)];
-  objects.decode("head", former.encode("head", []));
-  assert.equal(objects.secretId, former.secretId);
-});
-
 test("secrets: a marked passphrase encrypts in place of the secret below it", () => {
   const passphrase = "correct horse battery staple";
   assert.equal(objectsOf(`# secret\n${passphrase}\n${one}`).secretId, keyedWith(passphrase).secretId);
 });
 
-test("secrets: a passphrase above a new secret still encrypts the archive that it has begun", () => {
-  const passphrase = "correct horse battery staple";
-  const [objects, former] = [objectsOf(`${passphrase}\n${one}`), keyedWith(passphrase)];
-  objects.decode("head", former.encode("head", []));
-  assert.equal(objects.secretId, former.secretId);
-  assert.match(doubtSecret({ secret: `${passphrase}\n${one}` }) ?? "", /looks like a label/);
+test("secrets: a first line that may be a label is rejected, and decrypts from the end", () => {
+  for (const label of ["Archive secret of production", "k8s-prod-eu-west-1", "// production archive key"]) {
+    assert.throws(() => readSecrets(`${label}\n${one}`), { code: "invalid", message: /may be a label/ });
+    assert.deepEqual(readSecrets(`${one}\n${label}`).slice(0, 2), [one, label]);
+  }
 });
 
-test("secrets: an archive that is encrypted with a whole text of two lines stays so", () => {
-  const [objects, whole] = [objectsOf(`${one}\n${two}\n`), keyedWith(`${one}\n${two}`)];
-  objects.decode("head", whole.encode("head", []));
-  assert.equal(objects.secretId, whole.secretId);
+test("secrets: a key of release 0.4 opens the head, and the first secret then encrypts", () => {
+  for (const [text, former, first] of [
+    [`${one}\n${two}\n`, `${one}\n${two}`, one],
+    [pem, "-----BEGIN PRIVATE KEY-----", pem],
+    [`${pem}\n${two}`, pem, `${pem}\n${two}`],
+  ] as const) {
+    const objects = objectsOf(text);
+    objects.decode("head", keyedWith(former).encode("head", []));
+    assert.equal(objects.secretId, keyedWith(first).secretId);
+  }
 });
 
 scenario(
@@ -100,12 +95,6 @@ scenario("secrets: a follower with another secret confirms nothing", async (site
   await follower.start();
   const revision = await archiveKey(leader, "a");
   await assert.rejects(follower.client.maintenance.waitForArchive(revision, { timeoutMs: 3000 }));
-});
-
-test("secrets: an archive that is encrypted with the first line of a PEM file stays readable for its older members", () => {
-  const [objects, former] = [objectsOf(pem), keyedWith("-----BEGIN PRIVATE KEY-----")];
-  objects.decode("head", former.encode("head", []));
-  assert.equal(objects.secretId, former.secretId);
 });
 
 test("secrets: comments and line endings do not change a secret of several lines", () => {

@@ -107,7 +107,6 @@ export class Site {
       this.host,
       this.bucket.client(),
       [this.archive.secret ?? []].flat(),
-      [],
       this.archive.encrypt === false,
     );
   }

@@ -135,6 +135,21 @@ test("without a shared secret, an unlisted address is accepted only for a leader
 const [old, next] = ["0a".repeat(32), "1b".repeat(32)];
 const wrapped = `${"Wx+/".repeat(16)}\n${"Yz+/".repeat(5)}Yw==`;
 
+test("a text with a line that may or may not be a secret is rejected, and not shown", async (context) => {
+  for (const text of [
+    `Cluster secret for production\n${next}`,
+    `${old}\n${secret}`,
+    `#a-comment-without-spaces\n${old}`,
+    `-----BEGIN KEY-----\n${old}\n-----END KEY-----`,
+    wrapped,
+  ])
+    await assert.rejects(networkFor(context).add(1, { secret: text }), {
+      code: "config",
+      message:
+        /^the secret has several lines, and one is not hexadecimal\. Put the line "# secret" above[^0-9]*$/,
+    });
+});
+
 /** One secret uses the handshake of release 0.4, on both sides. */
 for (const [what, own, other, isAccepted] of [
   ["a list, and its first secret", `${old}\n${next}`, old, true],
@@ -147,19 +162,6 @@ for (const [what, own, other, isAccepted] of [
     `${secret}, too`,
     true,
   ],
-  [
-    "a label above a secret, and that label",
-    `Cluster secret for production\n${next}`,
-    "Cluster secret for production",
-    false,
-  ],
-  [
-    "a variable above a secret, and that variable",
-    `QUORATE_ENV=production\n${next}`,
-    "QUORATE_ENV=production",
-    false,
-  ],
-  ["a name above a secret, and that name", `k8s-prod-eu-west-1\n${next}`, "k8s-prod-eu-west-1", false],
   ["a list, and its whole text as one secret", `${old}\n${next}`, [`${old}\n${next}`], true],
   ["a list, and a secret that it has dropped", [next, secret], old, false],
   [
@@ -169,7 +171,7 @@ for (const [what, own, other, isAccepted] of [
     true,
   ],
   ["a list from a file, and its new secret from a file", `${next}\n${old}\n`, `${next}\n`, true],
-  ["a list with marked Base64 of two lines, and that", `# secret\n${wrapped}\n${next}`, wrapped, true],
+  ["a list with marked Base64 of two lines, and that", `# secret\n${wrapped}\n${next}`, [wrapped], true],
   [
     "a list with marked Base64 of two lines, and its first",
     `${next}\n# secret\n${wrapped}`,
@@ -182,15 +184,7 @@ for (const [what, own, other, isAccepted] of [
     `#${secret}`,
     true,
   ],
-  ["a list, and its comment", `#a-comment-without-spaces\n${old}`, "#a-comment-without-spaces", false],
-  ["wrapped Base64, and its first line", wrapped, wrapped.slice(0, 64), false],
-  ["two sentences, and the first", `${secret}\nand its second line`, secret, false],
-  [
-    "a PEM key, and its header",
-    `-----BEGIN KEY-----\n${old}\n-----END KEY-----`,
-    "-----BEGIN KEY-----",
-    false,
-  ],
+  ["a list, and its comment", `# a comment of some length\n${old}`, "# a comment of some length", false],
   ["a secret with a comma, and its first part", `${old},${next}`, old, false],
   ["a secret with a space, and its first part", `${old} ${next}`, old, false],
 ] as const)

@@ -44,22 +44,14 @@ export class Objects {
   readonly bucket: Bucket;
   readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
   private readonly keys: readonly Key[];
-  private readonly keptKeys: readonly Key[];
   private readonly allowsPlain: boolean;
-  private preferred: Key | undefined;
   /** The form of the head, which new objects follow. It only advances. With `encrypting`, no encrypted head has been read yet. */
   private form: "unknown" | "plain" | "encrypting" | "encrypted" = "unknown";
   /** A large buffer that lives for a whole request is freed only by a full garbage collection, so these are reused. */
   private readonly spare: Buffer[] = [];
 
-  /** See `Secrets` and `CompleteSettings`. */
-  constructor(
-    host: Objects["host"],
-    bucket: Bucket,
-    secrets: readonly string[],
-    keptSecrets: readonly string[] = [],
-    allowsPlain = false,
-  ) {
+  /** See `CompleteSettings`. */
+  constructor(host: Objects["host"], bucket: Bucket, secrets: readonly string[], allowsPlain = false) {
     this.allowsPlain = allowsPlain;
     this.host = host;
     this.bucket = bucket;
@@ -67,12 +59,10 @@ export class Objects {
       const derived = Buffer.from(hkdfSync("sha256", secret, "", "quorate archive 1", idBytes + 32));
       return { id: derived.subarray(0, idBytes), key: derived.subarray(idBytes) };
     });
-    this.keptKeys = this.keys.filter((_, at) => keptSecrets.includes(secrets[at] ?? ""));
-    this.preferred = this.keys[0];
   }
 
   private get encrypting(): Key | undefined {
-    return this.form === "plain" ? undefined : this.preferred;
+    return this.form === "plain" ? undefined : this.keys[0];
   }
 
   /** The IDs of all secrets. */
@@ -82,7 +72,8 @@ export class Objects {
 
   /** Stops continuing a plain archive in plain text, if `isShared` holds for the ID of the secret. */
   encryptIf(isShared: (secretId: string) => boolean): void {
-    if (this.form === "plain" && this.preferred !== undefined && isShared(this.preferred.id.toString("hex")))
+    const [first] = this.keys;
+    if (this.form === "plain" && first !== undefined && isShared(first.id.toString("hex")))
       this.form = "encrypting";
   }
 
@@ -238,7 +229,6 @@ export class Objects {
       const body = decipher.update(bytes.subarray(encryptedHeadBytes, end - tagBytes));
       decipher.final();
       if (key === headKey) this.form = "encrypted";
-      if (key === headKey && this.keptKeys.includes(found)) this.preferred = found;
       return body;
     } catch {
       throw this.damaged(key, "was altered");

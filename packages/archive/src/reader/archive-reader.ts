@@ -68,14 +68,8 @@ export class ArchiveReader {
     bucket?: Bucket,
   ): Promise<ArchiveReader> {
     const settings = completeSettings(access);
-    const { secrets, keptSecrets, allowsPlain } = settings;
-    const objects = new Objects(
-      host,
-      bucket ?? openBucket(host, settings, signal),
-      secrets,
-      keptSecrets,
-      allowsPlain,
-    );
+    const { secrets, allowsPlain } = settings;
+    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), secrets, allowsPlain);
     return new ArchiveReader(host, await readCatalog(objects, signal));
   }
 

@@ -6,7 +6,7 @@ import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, describeUnsetOption, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
-import { secretLengthMin } from "@quorate/transport/secrets";
+import { readClusterSecrets, secretLengthMin } from "@quorate/transport/secrets";
 import { type LevelLog, logRule, toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
@@ -217,6 +217,11 @@ function checkTypes(options: JoinOptions): void {
     reject(
       `${isList ? "each " : ""}secret must have at least ${secretLengthMin} characters. Create one with: openssl rand -hex 32`,
     );
+  try {
+    readClusterSecrets(options.secret ?? []);
+  } catch (error) {
+    reject((error as Error).message);
+  }
 }
 
 function checkObjects(options: JoinOptions): void {
