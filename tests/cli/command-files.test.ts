@@ -306,6 +306,10 @@ test(
     // In UTF-8 "à" ends with the byte that is a no-break space in Latin-1.
     await succeeds(["txn", ...at], "\ufeff\r\nput là voilà \r\n\r\n\r\n");
     assert.equal((await client.get("là"))?.text(), "voilà");
+    for (const args of [["txn"], ["user", "add", "root", "--interactive=false"]]) {
+      const stdin = Buffer.from(args[0] === "txn" ? "\nput a b\n\n\n" : "secret\n", "utf16le");
+      assert.match((await runCommand([...args, ...at], { stdin })).stderr, /is not (?:valid )?UTF-8/);
+    }
     await succeeds(["user", "add", "root", "--interactive=false", ...at], "\ufeffsecret\r\n");
     await succeeds(["user", "grant-role", "root", "root", ...at]);
     await succeeds(["auth", "enable", ...at]);

@@ -3,6 +3,7 @@
  */
 
 import { createInterface, type Interface } from "node:readline";
+import { notUtf8Text } from "@quorate/foundation/bounded-read";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { guardLines } from "../input-guard.ts";
 import { badInput } from "./command-failure.ts";
@@ -29,13 +30,15 @@ export class LineReader {
     });
   }
 
-  /** The next line without the spaces around it; null at the end. @throws CommandFailure if a line is too long */
+  /** The next line without the spaces around it; null at the end. @throws CommandFailure if a line is too long, or in UTF-16 */
   async next(): Promise<string | null> {
     const result = await this.lines.next();
     if (this.excess !== null) throw badInput(this.excess);
     if (result.done === true) return null;
     this.number += 1;
     this.bytes += result.value.length + 1;
+    // Keys and values may hold any byte, but a line begins with a word in ASCII.
+    if (/^(?:.?\0|\xff\xfe|\xfe\xff)/.test(result.value)) throw badInput(`standard input: ${notUtf8Text}`);
     const line = this.number === 1 ? result.value.replace(/^\xef\xbb\xbf/, "") : result.value;
     // Not trim(), which takes the byte 0xa0 for a space: it ends "à" in UTF-8.
     const start = line.search(/[^ \t]/);

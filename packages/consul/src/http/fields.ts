@@ -4,6 +4,7 @@
  */
 
 import { parseDurationMs } from "@quorate/foundation";
+import { decodeFileText } from "@quorate/foundation/bounded-read";
 import * as v from "valibot";
 import { parsedToJson, parseJson } from "./json.ts";
 import { badRequest } from "./response.ts";
@@ -13,7 +14,7 @@ export function parseBody(body: Uint8Array): unknown {
   if (body.length === 0) return null;
   checkStructure(body);
   try {
-    return parseJson(Buffer.from(body.buffer, body.byteOffset, body.length).toString("utf8"));
+    return parseJson(decodeFileText(body));
   } catch (error) {
     throw badRequest(`Request decode failed: ${(error as Error).message}`);
   }
