@@ -99,7 +99,8 @@ export class LogReader {
     this.assemblers.push(assembler);
     return (text) => {
       if (text !== "") this.lines++;
-      assembler.take(text);
+      // A log that was copied from a web page has no-break spaces.
+      assembler.take(text.replaceAll("\u00a0", " "));
       this.unsettledCharacters += text.length;
       if (this.unsettledCharacters < settleCharacters) return;
       this.unsettledCharacters = 0;

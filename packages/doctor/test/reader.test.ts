@@ -44,6 +44,7 @@ const formats: Readonly<Record<string, string>> = {
     null,
     2,
   ),
+  "no-break spaces": zap.replaceAll(" ", "\u00a0"),
   "RFC 5424": `<28>1 ${ts} host etcd 1 - - ${plain}`,
   rsyslog: `${ts} host etcd[1]: ${ts}#011warn#011wal/wal.go:1#011slow fdatasync#011{"took": "2s"}`,
   "a split CRI line": `${ts} stderr P ${zap.slice(0, 60)}\n${ts} stderr F ${zap.slice(60)}`,
