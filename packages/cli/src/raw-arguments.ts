@@ -23,7 +23,7 @@ export function rawArguments(): string[] {
   const args = process.argv.slice(2);
   const passed = process.env[argumentsVariable];
   delete process.env[argumentsVariable];
-  // Only then can bytes have been lost.
+  // An argument without a replacement character has lost no bytes.
   if (!args.some((arg) => arg.includes(replacement))) return args;
   if (passed !== undefined) return restoreArguments(args, Buffer.from(passed, "base64"));
   const own = restoreArguments(args, readCommandLine());

@@ -34,7 +34,7 @@ export class TestedMachine {
   readonly machine: StateMachine;
   private readonly see: See;
   private readonly stray: StrayInputs;
-  /** The last command; 0: none in this life. */
+  /** The last command; 0 if there was none since the member started. */
   private lastIndex = 0;
   private isLarge = false;
 
@@ -167,7 +167,7 @@ export class TestedMachine {
   }
 }
 
-/** What stands for a state. */
+/** A value that identifies a state, for comparisons. */
 function contentOf(machine: StateMachine): string | Uint8Array {
   return machine.digest?.() ?? snapshotBytes(machine.snapshot());
 }

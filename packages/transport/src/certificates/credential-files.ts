@@ -57,7 +57,7 @@ export type CredentialUser = {
   adopt(credentials: Credentials): void;
   /** New ones are in use. */
   reloaded(subject: string, validTo: string): void;
-  /** They have changed and cannot be used. */
+  /** The files have changed and cannot be used. */
   failed(what: string): void;
   /** The files are in use, but need an operator's attention. */
   warned(what: string): void;
@@ -291,7 +291,7 @@ function keyOfDer(file: Buffer): KeyObject {
     try {
       return createPrivateKey({ key: file, format: "der", type });
     } catch {
-      // It is of another one.
+      // The key has another format.
     }
   }
   return createPrivateKey({ key: file, format: "der", type: "pkcs1" });

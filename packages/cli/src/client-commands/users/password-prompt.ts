@@ -12,7 +12,7 @@ import type { CommandIo } from "../command-io.ts";
 const noPassword = "--user has no password; give --user name:password or --password";
 
 /**
- * The line that is typed, or the first one of standard input if that is no terminal. Throws {@link CommandFailure} with
+ * The line that is typed, or the first one of standard input if that is not a terminal. Throws {@link CommandFailure} with
  * `otherwise` if there is none.
  */
 export async function promptPassword(io: CommandIo, prompt: string, otherwise = noPassword): Promise<string> {
