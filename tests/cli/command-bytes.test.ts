@@ -51,17 +51,17 @@ describe("binary arguments", () => {
     assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "OK", "OK", ...listed, "1", "one"], stderr);
   });
 
-  test("under npm, bytes that are not UTF-8 are rejected", {
+  test("under a package manager, bytes that are not UTF-8 are rejected", {
     skip: !existsSync("/proc/self/cmdline"),
   }, () => {
-    // Like npm, which has already decoded the arguments.
+    // Like npm, pnpm and Yarn, it has already decoded the arguments.
     const launcher = `
       const { spawnSync } = require("node:child_process");
       process.exitCode = spawnSync(process.execPath, [process.env.BIN, ...process.argv.slice(1)], { stdio: "inherit" }).status;`;
     const script = `"$NODE" -e "$LAUNCHER" -- put "$(printf 'through\\377')" one --endpoints "$CLIENT"`;
     const env = { NODE: process.execPath, BIN: program, CLIENT: client, LAUNCHER: launcher };
     const byNpm = spawnSync("sh", ["-c", script], {
-      env: { PATH: process.env["PATH"], ...env, npm_command: "exec" },
+      env: { PATH: process.env["PATH"], ...env, npm_execpath: "pnpm.cjs" },
       encoding: "latin1",
     });
     assert.equal(byNpm.status, 128);

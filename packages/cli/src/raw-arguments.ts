@@ -27,8 +27,8 @@ export function rawArguments(): string[] {
   if (!args.some((arg) => arg.includes(replacement))) return args;
   if (passed !== undefined) return restoreArguments(args, Buffer.from(passed, "base64"));
   const own = restoreArguments(args, readCommandLine());
-  // npm has already decoded the arguments, so a replacement character that it passes on may stand for any byte.
-  const isDecoded = process.env["npm_command"] === "exec" && own.some((arg) => arg.includes(replacement));
+  // A package manager has already decoded the arguments, so a replacement character that it passes on may stand for any byte.
+  const isDecoded = "npm_execpath" in process.env && own.some((arg) => arg.includes(replacement));
   return isDecoded ? restoreArguments(args, null) : own;
 }
 
