@@ -25,6 +25,7 @@ import { sendRemovalNotice } from "./cluster/removal-notice.ts";
 import { type CustomTransport, completeLog, completeTransport } from "./custom-seams.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./discovery/messages.ts";
 import { type FormingSettings, namesToJoin } from "./discovery/settings.ts";
+import { waitingForRoom } from "./disk-space/wait-at-start.ts";
 import type { SourcedEvent } from "./event.ts";
 import type { IdentityGuard } from "./identity/identity-guard.ts";
 import { memberIdOf, voterListId } from "./ids.ts";
@@ -45,7 +46,6 @@ import { type ClusterOrigin, checkOrigin, type FirstMember, makeFirstState } fro
 import { Replica } from "./replica/replica.ts";
 import { describeMember } from "./replica/roster.ts";
 import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loading.ts";
-import { waitingForRoom } from "./room-at-start.ts";
 import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 import { encodeTail, noTail } from "./tail-survey.ts";
 import { resolveTiming, restMs, type Timing, type TimingProfile, tickMs } from "./timing.ts";

@@ -331,8 +331,8 @@ export class Member<Result> {
   }
 
   /** @internal */
-  get room(): Engine["room"] {
-    return this.engine.room;
+  get diskSpace(): Engine["diskSpace"] {
+    return this.engine.diskSpace;
   }
 
   /** The volumes whose size is known, the one with the fewest free bytes first. It costs system calls. @internal */

@@ -68,7 +68,7 @@ export async function openRegistryHost(deps: JournaledHostDeps): Promise<Journal
   const { storeMember, clock, wallNow } = others;
   const file = await openJournal({
     ...{ directory, disk, clock, wallNow, onWarning },
-    volume: storeMember.member.room.volumes.at(-1),
+    volume: storeMember.member.diskSpace.volumes.at(-1),
     onFailure: (error) => storeMember.member.fail("the registry's journal could not be synced", error),
   });
   const restored = await importBackup(file, storeMember.member.members(), deps).catch(

@@ -32,7 +32,9 @@ function simulate(script: (scene: Scene) => Promise<void>, flags: readonly strin
   const state = new RoundState();
   state.active.abort();
   const untilFull: Scene["untilFull"] = (machines) =>
-    until(() => all.every((one) => !machines.includes(one) || testbed.memberOf(one)?.room.level === "full"));
+    until(() =>
+      all.every((one) => !machines.includes(one) || testbed.memberOf(one)?.diskSpace.level === "full"),
+    );
   const run = async (): Promise<void> => {
     for (const machine of all) {
       testbed.resizeVolume(machine, volumeBytes);

@@ -166,19 +166,19 @@ export class AutoCompactor {
   }
 
   private outgrowsVolume(newBytes: number): boolean {
-    const { room } = this.member;
-    if (room.isAmple) return false;
+    const { diskSpace } = this.member;
+    if (diskSpace.isAmple) return false;
     const keptBytes = Math.min(
       historyBytesMin,
-      ...room.volumes.map(({ totalBytes }) => totalBytes * historyShare),
+      ...diskSpace.volumes.map(({ totalBytes }) => totalBytes * historyShare),
     );
-    return newBytes > keptBytes && room.measure() < keptBytes * roomPerHistoryByte;
+    return newBytes > keptBytes && diskSpace.measure() < keptBytes * roomPerHistoryByte;
   }
 
   /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */
   async makeRoom(): Promise<void> {
     const { store } = this;
-    if (this.mark === null || !this.member.room.stopsMajority("short")) return;
+    if (this.mark === null || !this.member.diskSpace.stopsMajority("short")) return;
     if (store.revision <= Math.max(1, store.compactRevision)) return;
     await this.propose({ kind: "compaction", revision: store.revision }).catch(() => undefined);
   }

@@ -31,7 +31,7 @@ import {
 import { CheckpointSchedule, checkpointLeasesMax } from "./checkpoint-schedule.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
-import type { RoomGate } from "./room-gate.ts";
+import type { SpaceQueue } from "./space-queue.ts";
 
 const pollIntervalMs = 500;
 /** A periodic timer for a poll can fire this long after it was set. */
@@ -68,7 +68,7 @@ export type LessorDeps = {
   /** How often the remaining times of renewed leases, too, are written into the log; 0: never. */
   readonly checkpointMs: number;
   /** Rejects the end of a lease whose keys cannot be deleted for lack of room. It is then tried again. */
-  readonly gate: RoomGate;
+  readonly gate: SpaceQueue;
   /** Encodes a command that the cluster itself issues. */
   readonly encode: (command: Command) => Uint8Array;
 };
@@ -361,7 +361,8 @@ export class Lessor {
   /** The reserve of a volume that is short of room is left to releases and deletes. */
   private async checkpointUnrenewed(ids: readonly bigint[], term: number): Promise<void> {
     const { member, clock } = this.deps;
-    if (this.isCorrupt || member.room.levelForWrites !== "enough" || clock.now() < this.yieldsUntilMs) return;
+    if (this.isCorrupt || member.diskSpace.levelForWrites !== "enough" || clock.now() < this.yieldsUntilMs)
+      return;
     await this.proposeCheckpoints(ids, term);
   }
 

@@ -62,7 +62,7 @@ import { StoreMaintenance } from "./maintenance.ts";
 import { answerStoreRequest } from "./peer-handler.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
 import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
-import { RoomGate } from "./room-gate.ts";
+import { SpaceQueue } from "./space-queue.ts";
 import { StartRecorder } from "./start-recorder.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
@@ -128,7 +128,7 @@ export class StoreMember {
   private readonly longReads: LongReads;
   private readonly pages: RangePages;
   private readonly writes: WriteQueue;
-  private readonly gate: RoomGate;
+  private readonly gate: SpaceQueue;
   private readonly pump: WatchPump;
   private readonly lessor: Lessor;
   private readonly calls: LeaseCalls;
@@ -157,7 +157,7 @@ export class StoreMember {
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.maintenance = new StoreMaintenance(store, clock, member.limits, () =>
-      member.room.isAmple ? Infinity : member.room.leftForCommits(),
+      member.diskSpace.isAmple ? Infinity : member.diskSpace.leftForCommits(),
     );
     this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
@@ -168,7 +168,7 @@ export class StoreMember {
       member.limits.proposalBytesMax,
       (command, options, meter) => this.proposeNow(command, options, meter),
     );
-    this.gate = new RoomGate(member.room, store, clock);
+    this.gate = new SpaceQueue(member.diskSpace, store, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
     this.lessor = new Lessor({
       member,
@@ -216,7 +216,7 @@ export class StoreMember {
     this.untrack = volume?.track("database", () => store.sizes().totalBytes);
     if (volume !== undefined) volume.deletionBytes = followFullDeletion(store);
     if (volume !== undefined)
-      member.room.addState({
+      member.diskSpace.addState({
         volume,
         fileBytes: () => store.sizes().totalBytes,
         // A long value needs consecutive pages, and the latest commits still use theirs.
@@ -300,7 +300,9 @@ export class StoreMember {
       );
     }
     if (this.store.quotaRefusal(command) === null)
-      return this.member.room.levelForWrites === "full" && commandCostBytes(command) > 0 ? "no-space" : null;
+      return this.member.diskSpace.levelForWrites === "full" && commandCostBytes(command) > 0
+        ? "no-space"
+        : null;
     // A caller without write permission must not be able to block those that have it.
     if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
     return "no-space";
@@ -634,7 +636,7 @@ export class StoreMember {
   /** Defragments this member's backend file and returns its free space. @throws MemberError */
   defragment(): Promise<void> {
     return this.measured("defragment", () =>
-      this.maintenance.defragment(this.deps.volume, (hasEnough) => this.member.room.shrink(hasEnough)),
+      this.maintenance.defragment(this.deps.volume, (hasEnough) => this.member.diskSpace.shrink(hasEnough)),
     );
   }
 

@@ -24,6 +24,10 @@ import {
 } from "@quorate/raft";
 import type { Transport } from "@quorate/transport";
 import { type MemberClock, nextIteration } from "../clock.ts";
+import { AppendThrottle } from "../disk-space/append-throttle.ts";
+import { DiskSpace } from "../disk-space/disk-space.ts";
+import { ProposalThrottle } from "../disk-space/proposal-throttle.ts";
+import { VolumeMonitor } from "../disk-space/volume-monitor.ts";
 import type { MemberEvent } from "../event.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { CompleteLog } from "../member-log.ts";
@@ -33,7 +37,6 @@ import { describeMember } from "../replica/roster.ts";
 import { type TickTiming, tickMs } from "../timing.ts";
 import type { MemberTracer } from "../tracer.ts";
 import { AppendBatcher } from "./append-batcher.ts";
-import { AppendGate } from "./append-gate.ts";
 import { Applier } from "./apply.ts";
 import { CommitGate } from "./commit-gate.ts";
 import { Conditions } from "./conditions.ts";
@@ -46,18 +49,15 @@ import type { LinkErrors } from "./link-errors.ts";
 import { LogWriter, type WriteReport } from "./log-writer.ts";
 import { PeerLinks } from "./peer-links.ts";
 import { ProgressMonitor } from "./progress-monitor.ts";
-import { ProposalGate } from "./proposal-gate.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
 import { Rest } from "./rest.ts";
-import { Room } from "./room.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateFlusher } from "./state-flusher.ts";
 import { dropSupersededHeartbeats } from "./superseded-heartbeats.ts";
 import { TailGuard } from "./tail-guard.ts";
 import { Ticker } from "./ticker.ts";
-import { VolumeMonitor } from "./volume-monitor.ts";
 
 /** The consistency level of a read. */
 export type Consistency = "linearizable" | "lease" | "stale";
@@ -100,14 +100,14 @@ export class Engine implements LoopContext {
   readonly incarnationGuard: IncarnationGuard;
   readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
-  readonly room: Room;
+  readonly diskSpace: DiskSpace;
   readonly rest: Rest;
-  readonly proposalGate: ProposalGate;
+  readonly proposalThrottle: ProposalThrottle;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
-  private readonly appendGate: AppendGate;
+  private readonly appendThrottle: AppendThrottle;
   private readonly ticker: Ticker;
   private readonly applier: Applier;
   private readonly flusher: StateFlusher;
@@ -149,8 +149,9 @@ export class Engine implements LoopContext {
     this.incarnationGuard = new IncarnationGuard(incarnation, (peer) => this.noteOtherIncarnation(peer));
     this.snapshotter = new Snapshotter(this, {
       healthOf: (peer) => this.conditions.health(peer),
-      waitsForRoom: (peer) => this.room.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
-      stateVolume: () => this.room.state,
+      waitsForRoom: (peer) =>
+        this.diskSpace.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
+      stateVolume: () => this.diskSpace.state,
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
       onDamagedEntry: (index) => (this.damagedEntry = index),
@@ -174,14 +175,14 @@ export class Engine implements LoopContext {
     this.ticker = new Ticker(this, conditions);
     this.proposals = new Proposals(this, conditions, this.batcher);
     this.flusher = new StateFlusher(this);
-    this.room = new Room(this, conditions, {
+    this.diskSpace = new DiskSpace(this, conditions, {
       commit: () => this.flusher.commit(),
       trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
     });
-    this.volumeMonitor = new VolumeMonitor(this, this.room);
+    this.volumeMonitor = new VolumeMonitor(this, this.diskSpace);
     const untilWritten = (): Promise<void> => nextIteration(clock).then(() => this.writer.drained());
-    this.proposalGate = new ProposalGate(this, this.room, untilWritten);
-    this.appendGate = new AppendGate(this, this.room, {
+    this.proposalThrottle = new ProposalThrottle(this, this.diskSpace, untilWritten);
+    this.appendThrottle = new AppendThrottle(this, this.diskSpace, {
       deliver: (message) => this.enqueue(message),
       untilWritten,
     });
@@ -241,7 +242,7 @@ export class Engine implements LoopContext {
     this.endError = makeError();
     this.ticker.stop();
     this.rest.stop();
-    this.room.stop();
+    this.diskSpace.stop();
     this.snapshotter.releaseViews();
     this.batcher.reset();
     this.proposals.end(makeError);
@@ -362,7 +363,7 @@ export class Engine implements LoopContext {
       return;
     }
     this.receivedMessages++;
-    if (message.type === MessageType.MsgApp && !this.appendGate.isOpen) this.appendGate.add(message);
+    if (message.type === MessageType.MsgApp && !this.appendThrottle.isOpen) this.appendThrottle.add(message);
     else this.enqueue(message);
   }
 
@@ -524,7 +525,7 @@ export class Engine implements LoopContext {
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
     this.tailGuard.poll();
-    this.room.poll(nowMs);
+    this.diskSpace.poll(nowMs);
     this.volumeMonitor.poll(nowMs);
     this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
@@ -534,8 +535,8 @@ export class Engine implements LoopContext {
 
   /** Whether anything needs the periodic work at its ordinary rate. */
   private get isBusy(): boolean {
-    const { conditions, ticker, recovery, room } = this;
-    return conditions.isBusy || ticker.isHeld || !recovery.isDone || room.level !== "enough";
+    const { conditions, ticker, recovery, diskSpace } = this;
+    return conditions.isBusy || ticker.isHeld || !recovery.isDone || diskSpace.level !== "enough";
   }
 
   private drain(nowMs: number): void {

@@ -19,13 +19,13 @@ import {
 } from "@quorate/raft";
 import { type SnapshotOffer, type SnapshotWriter, type SnapshotReader as Transfer } from "@quorate/transport";
 import { nextIteration } from "../clock.ts";
+import type { StateVolume } from "../disk-space/disk-space.ts";
 import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
 import type { LoopContext } from "./context.ts";
 import { type Followers, LogRetention } from "./log-retention.ts";
 import { Abandoned, PinnedSnapshot } from "./pinned-snapshot.ts";
-import type { StateVolume } from "./room.ts";
 import { receiveSnapshot } from "./snapshot-intake.ts";
 import { SnapshotRetries } from "./snapshot-retries.ts";
 import { SnapshotViews, snapshotKeptMs } from "./snapshot-views.ts";

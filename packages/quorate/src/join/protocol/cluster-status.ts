@@ -101,10 +101,13 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
 }
 
 /** A full volume never makes the state `unavailable`: reads, renewals and releases work, so holds must not end. */
-function describeFullVolumes({ room }: Member<unknown>, peers: readonly PeerStatus[]): readonly string[] {
-  const full = peers.filter(({ id }) => room.levelOf(id) === "full").map(nameOf);
+function describeFullVolumes(
+  { diskSpace }: Member<unknown>,
+  peers: readonly PeerStatus[],
+): readonly string[] {
+  const full = peers.filter(({ id }) => diskSpace.levelOf(id) === "full").map(nameOf);
   if (full.length === 0) return [];
-  const effect = room.stopsMajority("full") ? "all replicas reject" : "they reject";
+  const effect = diskSpace.stopsMajority("full") ? "all replicas reject" : "they reject";
   return [
     `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume`,
   ];

@@ -4,8 +4,8 @@
 
 import { lowVolumeBytes, otherFiles, type VolumeReport } from "@quorate/foundation";
 import type { Volume } from "@quorate/storage";
-import type { LoopContext } from "./context.ts";
-import type { Room } from "./room.ts";
+import type { LoopContext } from "../loop/context.ts";
+import type { DiskSpace } from "./disk-space.ts";
 
 const measureEveryMs = 1000;
 /** A low volume needs this much more than the threshold to recover, so that a segment that comes and goes causes no events. */
@@ -14,18 +14,18 @@ const recoveryFactor = 1.25;
 /** The monitor of one member. @internal */
 export class VolumeMonitor {
   private readonly loop: LoopContext;
-  private readonly room: Room;
+  private readonly space: DiskSpace;
   private state: "enough" | "low" | "full" = "enough";
   private measureAtMs = 0;
 
-  constructor(loop: LoopContext, room: Room) {
+  constructor(loop: LoopContext, space: DiskSpace) {
     this.loop = loop;
-    this.room = room;
+    this.space = space;
   }
 
   /** The volumes whose size is known, the one with the fewest free bytes first. It costs system calls. */
   reports(): readonly (VolumeReport & { readonly reserveBytes: number })[] {
-    return this.room.volumes
+    return this.space.volumes
       .map((volume) => ({ ...reportOf(volume), reserveBytes: volume.reserveBytes() }))
       .filter(({ totalBytes }) => Number.isFinite(totalBytes) && totalBytes > 0)
       .sort((one, other) => one.freeBytes - other.freeBytes);
@@ -33,7 +33,7 @@ export class VolumeMonitor {
 
   /** Called ten times per second. */
   poll(nowMs: number): void {
-    const isFull = this.room.level === "full";
+    const isFull = this.space.level === "full";
     if (!isFull && nowMs < this.measureAtMs) return;
     // This also keeps a moment of room from counting as the end of a full volume.
     this.measureAtMs = nowMs + measureEveryMs;

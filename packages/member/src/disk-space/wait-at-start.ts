@@ -4,9 +4,9 @@
 
 import type { Clock } from "@quorate/foundation";
 import type { Volume } from "@quorate/storage";
-import type { MemberEvent } from "./event.ts";
-import { reportOf } from "./loop/volume-monitor.ts";
-import { throwIfAborted } from "./start-signal.ts";
+import type { MemberEvent } from "../event.ts";
+import { throwIfAborted } from "../start-signal.ts";
+import { reportOf } from "./volume-monitor.ts";
 
 const retryEveryMs = 100;
 

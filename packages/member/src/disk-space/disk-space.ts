@@ -4,12 +4,12 @@
 
 import { type NodeId, none, Role } from "@quorate/raft";
 import type { Volume } from "@quorate/storage";
+import type { Conditions } from "../loop/conditions.ts";
+import type { LoopContext } from "../loop/context.ts";
 import { requestKind } from "../peer-requests.ts";
-import type { Conditions } from "./conditions.ts";
-import type { LoopContext } from "./context.ts";
 
 /** `short`: writes that need room wait while the member shrinks. `full`: only the reserve is left, so they are rejected. @internal */
-export type RoomLevel = "enough" | "short" | "full";
+export type SpaceLevel = "enough" | "short" | "full";
 
 /** The database of a durable state machine. @internal */
 export type StateVolume = {
@@ -31,7 +31,7 @@ export type Shrinking = {
 };
 
 /** In the order of their numbers on the wire. */
-const levels: readonly RoomLevel[] = ["enough", "short", "full"];
+const levels: readonly SpaceLevel[] = ["enough", "short", "full"];
 /** What a byte of the log takes in the database, with its index and partly filled pages. */
 const stateBytesPerLogByte = 1.25;
 /** Far more than a member takes in between two measurements. */
@@ -42,9 +42,9 @@ const repeatMs = 1000;
 const reportValidMs = 3 * repeatMs;
 
 /** The room of one member. @internal */
-export class Room {
+export class DiskSpace {
   /** This member's own level. */
-  level: RoomLevel = "enough";
+  level: SpaceLevel = "enough";
   /** Set by {@link addState}. */
   state: StateVolume | null = null;
   private readonly loop: LoopContext;
@@ -52,7 +52,7 @@ export class Room {
   private readonly steps: Shrinking;
   private measured = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY, lastIndex: 0 };
   /** The peers without enough room. */
-  private readonly reports = new Map<NodeId, { readonly level: RoomLevel; readonly atMs: number }>();
+  private readonly reports = new Map<NodeId, { readonly level: SpaceLevel; readonly atMs: number }>();
   private repeatAtMs = 0;
   private shrinking: Promise<boolean> | null = null;
   private readonly endWaiting: (() => void)[] = [];
@@ -92,7 +92,7 @@ export class Room {
   }
 
   /** The level that applies to this member's callers: its own, or that of the voters if no majority has more room. */
-  get levelForWrites(): RoomLevel {
+  get levelForWrites(): SpaceLevel {
     if (this.level === "full" || this.reports.size === 0) return this.level;
     if (this.stopsMajority("full")) return "full";
     // A full leader is about to hand over.
@@ -101,7 +101,7 @@ export class Room {
   }
 
   /** Whether voters at this level, or a worse one, leave no majority of live voters. */
-  stopsMajority(level: RoomLevel): boolean {
+  stopsMajority(level: SpaceLevel): boolean {
     const { id, node } = this.loop;
     const { voters } = node.config;
     const others = voters.filter((voter) => levels.indexOf(this.levelOf(voter)) < levels.indexOf(level));
@@ -109,7 +109,7 @@ export class Room {
     return others.length < voters.length && 2 * able.length <= voters.length;
   }
 
-  levelOf(id: NodeId): RoomLevel {
+  levelOf(id: NodeId): SpaceLevel {
     return id === this.loop.id ? this.level : (this.reports.get(id)?.level ?? "enough");
   }
 
@@ -261,7 +261,7 @@ export class Room {
     });
   }
 
-  private setLevel(level: RoomLevel): void {
+  private setLevel(level: SpaceLevel): void {
     if (level === this.level) return;
     this.level = level;
     this.report();

@@ -9,14 +9,14 @@ import { type Command, type Outcome, type Store, StoreError } from "@quorate/sto
 import { doInTurns } from "./call-deadline.ts";
 import { deletesMany, deletionBytes, deletionBytesMax } from "./deletion-size.ts";
 
-type Room = Member<Outcome>["room"];
+type Room = Member<Outcome>["diskSpace"];
 
 /** How often a waiting write looks for room. */
 const checkEveryMs = 10;
 const noSpace: Outcome = { ok: false, code: "no-space" };
 
 /** The gate of one member. */
-export class RoomGate {
+export class SpaceQueue {
   private readonly room: Room;
   private readonly clock: MemberClock;
   /** The bytes of the writes that have passed, and are not applied yet. */

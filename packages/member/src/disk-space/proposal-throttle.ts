@@ -5,13 +5,13 @@
  * Like the gate of appends, it only slows them down: a batch passes after one attempt to make room, because it may hold a deletion.
  */
 
-import type { LoopContext } from "./context.ts";
-import type { Room } from "./room.ts";
+import type { LoopContext } from "../loop/context.ts";
+import type { DiskSpace } from "./disk-space.ts";
 
 /** The gate of one member. */
-export class ProposalGate {
+export class ProposalThrottle {
   private readonly loop: LoopContext;
-  private readonly room: Room;
+  private readonly space: DiskSpace;
   private readonly untilWritten: () => Promise<void>;
   /** Resolves when the latest batch has passed; null if none waits. */
   private tail: Promise<void> | null = null;
@@ -19,21 +19,21 @@ export class ProposalGate {
   private passedBytes = 0;
 
   /** `untilWritten` resolves when the write of what has passed has ended, and never rejects. */
-  constructor(loop: LoopContext, room: Room, untilWritten: () => Promise<void>) {
+  constructor(loop: LoopContext, space: DiskSpace, untilWritten: () => Promise<void>) {
     this.loop = loop;
-    this.room = room;
+    this.space = space;
     this.untilWritten = untilWritten;
   }
 
   /** Calls `deliver` now or later, in the order of the calls. */
   pass(batch: readonly Uint8Array[], deliver: () => void): void {
-    if (this.tail === null && this.room.isAmple) return deliver();
+    if (this.tail === null && this.space.isAmple) return deliver();
     const bytes = batch.reduce((sum, { length }) => sum + length, 0);
     const turn: Promise<void> = (this.tail ?? Promise.resolve()).then(async () => {
       if (this.loop.isRunning && !this.fits(bytes)) {
         await this.untilWritten();
         this.passedBytes = 0;
-        if (this.loop.isRunning && !this.fits(bytes)) await this.room.makeRoomForEntries();
+        if (this.loop.isRunning && !this.fits(bytes)) await this.space.makeRoomForEntries();
       }
       this.passedBytes += bytes;
       if (this.tail === turn) this.tail = null;
@@ -43,6 +43,6 @@ export class ProposalGate {
   }
 
   private fits(bytes: number): boolean {
-    return this.passedBytes + bytes <= Math.max(this.room.stepBytes, this.room.bytesForEntries());
+    return this.passedBytes + bytes <= Math.max(this.space.stepBytes, this.space.bytesForEntries());
   }
 }

@@ -7,37 +7,37 @@
  */
 
 import type { Entry, Message } from "@quorate/raft";
-import type { LoopContext } from "./context.ts";
-import type { Room } from "./room.ts";
+import type { LoopContext } from "../loop/context.ts";
+import type { DiskSpace } from "./disk-space.ts";
 
 /** What an entry takes in the log besides its data, roughly. */
 const entryBytes = 32;
 
 /** The gate's callbacks to the loop. */
-export type AppendGateHandlers = {
+export type AppendThrottleHandlers = {
   deliver(message: Message): void;
   /** Resolves when the write of the delivered entries has ended. Never rejects. */
   untilWritten(): Promise<void>;
 };
 
 /** The gate of one member. */
-export class AppendGate {
+export class AppendThrottle {
   private readonly loop: LoopContext;
-  private readonly room: Room;
-  private readonly handlers: AppendGateHandlers;
+  private readonly space: DiskSpace;
+  private readonly handlers: AppendThrottleHandlers;
   private readonly held: Message[] = [];
   /** What has passed, and is not in the log yet. */
   private passed: { readonly lastIndex: number; readonly bytes: number }[] = [];
 
-  constructor(loop: LoopContext, room: Room, handlers: AppendGateHandlers) {
+  constructor(loop: LoopContext, space: DiskSpace, handlers: AppendThrottleHandlers) {
     this.loop = loop;
-    this.room = room;
+    this.space = space;
     this.handlers = handlers;
   }
 
   /** Whether an append needs no {@link add}. */
   get isOpen(): boolean {
-    return this.held.length === 0 && this.room.isAmple;
+    return this.held.length === 0 && this.space.isAmple;
   }
 
   /** Delivers an append now or later. The leader repeats one that is dropped. */
@@ -52,9 +52,9 @@ export class AppendGate {
   private async makeRoom(): Promise<void> {
     while (this.loop.isRunning) {
       await this.handlers.untilWritten();
-      await this.room.makeRoomForEntries();
+      await this.space.makeRoomForEntries();
       this.passed = [];
-      if (this.release(this.room.stepBytes)) return;
+      if (this.release(this.space.stepBytes)) return;
     }
   }
 
@@ -64,7 +64,7 @@ export class AppendGate {
     const lastIndex = loop.log.storage.lastIndex();
     this.passed = this.passed.filter((one) => one.lastIndex > lastIndex);
     const passedBytes = this.passed.reduce((sum, { bytes }) => sum + bytes, 0);
-    let leftBytes = Math.max(bytesMin, this.room.bytesForEntries() - passedBytes);
+    let leftBytes = Math.max(bytesMin, this.space.bytesForEntries() - passedBytes);
     for (let message = held[0]; message !== undefined; message = held[0]) {
       const { entries } = message;
       let [count, bytes] = [0, 0];
