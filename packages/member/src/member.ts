@@ -28,6 +28,7 @@ import { waitUntilReady } from "./cluster/readiness.ts";
 import { Session } from "./cluster/session.ts";
 import { type StepDownOptions, type StepDownPlan, transferLeadership } from "./cluster/step-down.ts";
 import { type Damage, DamageError } from "./damage.ts";
+import type { DiskSpaceStatus, StateVolume } from "./disk-space/disk-space.ts";
 import type { SourcedEvent } from "./event.ts";
 import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import type { MemberOutcome } from "./life-cycle/outcome.ts";
@@ -331,8 +332,18 @@ export class Member<Result> {
   }
 
   /** @internal */
-  get diskSpace(): Engine["diskSpace"] {
+  get diskSpace(): DiskSpaceStatus {
     return this.engine.diskSpace;
+  }
+
+  /** @internal */
+  get spaceGate(): Omit<Engine["spaceGate"], "passProposals"> {
+    return this.engine.spaceGate;
+  }
+
+  /** Call once, for a state machine that has a database. @internal */
+  addStateVolume(state: StateVolume): void {
+    this.engine.diskSpace.addState(state);
   }
 
   /** The volumes whose size is known, the one with the fewest free bytes first. It costs system calls. @internal */

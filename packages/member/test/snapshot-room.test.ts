@@ -189,7 +189,7 @@ test("a stored snapshot gives way when room is short, and a backup never reads t
   const { cluster, lead } = scene;
   const taken = await cluster.run(lead.running.logAccess.snapshot());
   assert.ok(taken);
-  await cluster.run(lead.running.diskSpace.shrink(() => false));
+  await cluster.run(lead.running.spaceGate.shrink(() => false));
   assert.ok((await snapshotFiles(scene, lead)).every((bytes) => bytes < 8192));
   await assert.rejects(cluster.run(taken.chunks[Symbol.asyncIterator]().next()), /deleted to make room/);
 });

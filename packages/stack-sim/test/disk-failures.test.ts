@@ -20,7 +20,7 @@ test("a server on a full volume waits without a repair, and catches up when ther
     const other = cluster.machines("b")[0]?.machine.process?.running?.storeMember ?? assert.fail();
     await Promise.allSettled([other.execute(largePut("1"))]);
     const own = machine.machine.process?.running?.storeMember ?? assert.fail();
-    await cluster.until(() => own.member.diskSpace.level === "full");
+    await cluster.until(() => own.member.diskSpace.levels.own === "full");
     await cluster.sleep(5000);
     assert.ok(own.store.durableIndex() < other.store.appliedIndex);
     memory.quotaBytes = Number.POSITIVE_INFINITY;

@@ -51,7 +51,7 @@ test("a full member fails /health but not /readyz or /livez, and reports it unti
     await cluster.form("abc");
     const { get, metric, diskEvents, member, memory } = observe(cluster, followerOf(cluster));
     const free = keepFull(memory, cluster.sleep);
-    await cluster.until(() => member.diskSpace.level === "full");
+    await cluster.until(() => member.diskSpace.levels.own === "full");
     await cluster.sleep(200);
     assert.equal((await get("/health")).text, '{"health":"false","reason":"ALARM NOSPACE"}');
     for (const path of ["/health?exclude=NOSPACE", "/readyz", "/livez"])
@@ -88,7 +88,7 @@ test("a member whose log waits for room reports no slow or stalled disk", () =>
     await cluster.form("abc");
     const { metric, diskEvents, member, memory, clientUrl } = observe(cluster, followerOf(cluster));
     const free = keepFull(memory, cluster.sleep);
-    await cluster.until(() => member.diskSpace.level === "full");
+    await cluster.until(() => member.diskSpace.levels.own === "full");
     const others = cluster.testbed.machines.slice(0, 3).filter((one) => one.clientUrl !== clientUrl);
     const seams = cluster.testbed.startApplication("writer").clientSeams({});
     const client = createClient({ endpoints: others.map((one) => one.clientUrl), ...seams });
@@ -110,7 +110,7 @@ test("the autopilot gives a full standby no vote, and keeps it as a member", () 
     await cluster.form("abcd");
     const { member, memory } = observe(cluster, "d");
     const free = keepFull(memory, cluster.sleep);
-    await cluster.until(() => member.diskSpace.level === "full");
+    await cluster.until(() => member.diskSpace.levels.own === "full");
     await cluster.sleep(2 * deadStandbyMs);
     await cluster.stop(followerOf(cluster), "gracefully");
     await cluster.sleep(2 * deadStandbyMs);

@@ -33,7 +33,7 @@ function simulate(script: (scene: Scene) => Promise<void>, flags: readonly strin
   state.active.abort();
   const untilFull: Scene["untilFull"] = (machines) =>
     until(() =>
-      all.every((one) => !machines.includes(one) || testbed.memberOf(one)?.diskSpace.level === "full"),
+      all.every((one) => !machines.includes(one) || testbed.memberOf(one)?.diskSpace.levels.own === "full"),
     );
   const run = async (): Promise<void> => {
     for (const machine of all) {

@@ -166,19 +166,19 @@ export class AutoCompactor {
   }
 
   private outgrowsVolume(newBytes: number): boolean {
-    const { diskSpace } = this.member;
-    if (diskSpace.isAmple) return false;
+    const { diskSpace, spaceGate } = this.member;
+    if (spaceGate.isOpen()) return false;
     const keptBytes = Math.min(
       historyBytesMin,
       ...diskSpace.volumes.map(({ totalBytes }) => totalBytes * historyShare),
     );
-    return newBytes > keptBytes && diskSpace.measure() < keptBytes * roomPerHistoryByte;
+    return newBytes > keptBytes && !spaceGate.admit("history", keptBytes * roomPerHistoryByte);
   }
 
   /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */
   async makeRoom(): Promise<void> {
     const { store } = this;
-    if (this.mark === null || !this.member.diskSpace.stopsMajority("short")) return;
+    if (this.mark === null || !this.member.diskSpace.levels.stopsMajority("short")) return;
     if (store.revision <= Math.max(1, store.compactRevision)) return;
     await this.propose({ kind: "compaction", revision: store.revision }).catch(() => undefined);
   }

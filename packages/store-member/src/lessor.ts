@@ -68,7 +68,7 @@ export type LessorDeps = {
   /** How often the remaining times of renewed leases, too, are written into the log; 0: never. */
   readonly checkpointMs: number;
   /** Rejects the end of a lease whose keys cannot be deleted for lack of room. It is then tried again. */
-  readonly gate: SpaceQueue;
+  readonly spaceQueue: SpaceQueue;
   /** Encodes a command that the cluster itself issues. */
   readonly encode: (command: Command) => Uint8Array;
 };
@@ -329,8 +329,8 @@ export class Lessor {
     this.revoking.add(id);
     this.revokesInFlight++;
     const command: Command = { kind: "lease-revoke", id };
-    // While the gate reads the keys, somebody may revoke the lease and grant its ID again.
-    const outcome = await this.deps.gate.passDeletion(command, () =>
+    // While the queue reads the keys, somebody may revoke the lease and grant its ID again.
+    const outcome = await this.deps.spaceQueue.passDeletion(command, () =>
       this.revoking.has(id) ? this.proposeInTerm(command, term) : Promise.resolve("unknown" as const),
     );
     this.revokesInFlight--;
@@ -361,7 +361,7 @@ export class Lessor {
   /** The reserve of a volume that is short of room is left to releases and deletes. */
   private async checkpointUnrenewed(ids: readonly bigint[], term: number): Promise<void> {
     const { member, clock } = this.deps;
-    if (this.isCorrupt || member.diskSpace.levelForWrites !== "enough" || clock.now() < this.yieldsUntilMs)
+    if (this.isCorrupt || member.diskSpace.levels.forWrites !== "enough" || clock.now() < this.yieldsUntilMs)
       return;
     await this.proposeCheckpoints(ids, term);
   }

@@ -1,51 +1,43 @@
 /**
- * Holds writes back while a volume is short of room, and rejects them when only its reserve is left. The member first gives up what it
- * can, so a load that fits is only slowed down.
+ * Queues the store's commands at the member's gate while a volume is short of room, and measures deletions for it. The member first frees
+ * what it can, so a load that fits is only slowed down.
  */
 
-import { pause } from "@quorate/foundation";
 import type { Member, MemberClock } from "@quorate/member";
 import { type Command, type Outcome, type Store, StoreError } from "@quorate/store";
 import { doInTurns } from "./call-deadline.ts";
 import { deletesMany, deletionBytes, deletionBytesMax } from "./deletion-size.ts";
 
-type Room = Member<Outcome>["diskSpace"];
+type SpaceGate = Member<Outcome>["spaceGate"];
 
-/** How often a waiting write looks for room. */
-const checkEveryMs = 10;
 const noSpace: Outcome = { ok: false, code: "no-space" };
 
-/** The gate of one member. */
+/** The queue of one member. */
 export class SpaceQueue {
-  private readonly room: Room;
+  private readonly gate: SpaceGate;
   private readonly clock: MemberClock;
-  /** The bytes of the writes that have passed, and are not applied yet. */
-  private passedBytes = 0;
+  private readonly store: Store;
   /** Resolves when the latest write has passed or was rejected; null if none waits. */
   private tail: Promise<unknown> | null = null;
 
-  /** What the deletions will write that have passed, and are not applied yet. */
-  private deletingBytes = 0;
-  private readonly store: Store;
-
-  constructor(room: Room, store: Store, clock: MemberClock) {
+  constructor(gate: SpaceGate, store: Store, clock: MemberClock) {
     this.store = store;
-    this.room = room;
+    this.gate = gate;
     this.clock = clock;
   }
 
   /** Whether a write needs no {@link pass}. */
   get isOpen(): boolean {
-    return this.tail === null && this.room.isAmple;
+    return this.tail === null && this.gate.isOpen();
   }
 
   /** Whether a command may delete more than there is room for. Cheap enough for every write. */
   isLargeDeletion(command: Command): boolean {
-    const { room, store } = this;
+    const { gate, store } = this;
     const { kind } = command;
     if (kind !== "delete-range" && kind !== "txn" && kind !== "lease-revoke") return false;
     try {
-      return !room.isAmpleFor(deletionBytesMax(store)) && deletesMany(store, command);
+      return !gate.isOpen(deletionBytesMax(store)) && deletesMany(store, command);
     } catch (error) {
       return unlessStoreFailed(error, false);
     }
@@ -55,7 +47,7 @@ export class SpaceQueue {
   passDeletion<Value>(command: Command, propose: () => Promise<Value>): Promise<Value | Outcome> {
     if (!this.isLargeDeletion(command)) return propose();
     return this.measure(command).then<Value | Outcome>((bytes) =>
-      this.fitsDeletion(bytes) ? this.whileDeleting(bytes, propose) : noSpace,
+      this.gate.admit("deletion", bytes) ? this.gate.track("deletion", bytes, propose()) : noSpace,
     );
   }
 
@@ -69,57 +61,30 @@ export class SpaceQueue {
     timeoutMs: number,
     propose: () => Promise<Outcome>,
   ): Promise<Outcome> {
+    const { gate } = this;
     const endMs = this.clock.now() + timeoutMs;
     const turn = Promise.withResolvers<void>();
     const earlier = this.tail;
     this.tail = turn.promise;
-    let outcome: Promise<Outcome>;
     try {
       if (earlier !== null) await earlier;
-      const mayPass = bytes === 0 || this.fits(bytes) || (await this.untilRoom(bytes, endMs));
+      const mayPass = bytes === 0 || gate.admit("write", bytes) || (await gate.untilAdmitted(bytes, endMs));
       if (!mayPass) return noSpace;
       const deletedBytes = deletion === null ? 0 : await this.measure(deletion);
-      if (deletedBytes > 0 && !this.fitsDeletion(deletedBytes)) return noSpace;
-      outcome = deletedBytes === 0 ? propose() : this.whileDeleting(deletedBytes, propose);
-      this.passedBytes += bytes;
+      if (deletedBytes > 0 && !gate.admit("deletion", deletedBytes)) return noSpace;
+      const outcome = deletedBytes === 0 ? propose() : gate.track("deletion", deletedBytes, propose());
+      return gate.track("write", bytes, outcome);
     } finally {
       if (this.tail === turn.promise) this.tail = null;
       turn.resolve();
     }
-    return outcome.finally(() => (this.passedBytes -= bytes));
   }
 
   private measure(command: Command): Promise<number> {
     return doInTurns(
       this.clock,
-      deletionBytes(this.store, command, (bytes) => this.fitsDeletion(bytes)),
+      deletionBytes(this.store, command, (bytes) => this.gate.admit("deletion", bytes)),
     ).catch((error: unknown) => unlessStoreFailed(error, 0));
-  }
-
-  private fitsDeletion(bytes: number): boolean {
-    return this.room.fitsDeletion(bytes, this.deletingBytes);
-  }
-
-  private whileDeleting<Value>(bytes: number, propose: () => Promise<Value>): Promise<Value> {
-    const outcome = propose();
-    this.deletingBytes += bytes;
-    return outcome.finally(() => (this.deletingBytes -= bytes));
-  }
-
-  private fits(bytes: number): boolean {
-    return this.room.fits(bytes, this.passedBytes) && this.room.levelForWrites === "enough";
-  }
-
-  private async untilRoom(bytes: number, endMs: number): Promise<boolean> {
-    const { room, clock } = this;
-    const search = { isOver: false };
-    const fitsAlone = (): boolean => room.fits(bytes, 0);
-    for (; !this.fits(bytes); await pause(clock, checkEveryMs)) {
-      if (search.isOver || room.levelForWrites === "full" || clock.now() >= endMs) return false;
-      if (this.passedBytes === 0 && !fitsAlone())
-        void room.shrink(fitsAlone).then((isFinal) => (search.isOver ||= isFinal));
-    }
-    return true;
   }
 }
 

@@ -128,7 +128,7 @@ export class StoreMember {
   private readonly longReads: LongReads;
   private readonly pages: RangePages;
   private readonly writes: WriteQueue;
-  private readonly gate: SpaceQueue;
+  private readonly spaceQueue: SpaceQueue;
   private readonly pump: WatchPump;
   private readonly lessor: Lessor;
   private readonly calls: LeaseCalls;
@@ -157,7 +157,7 @@ export class StoreMember {
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.maintenance = new StoreMaintenance(store, clock, member.limits, () =>
-      member.diskSpace.isAmple ? Infinity : member.diskSpace.leftForCommits(),
+      member.spaceGate.commitBytesMax(),
     );
     this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
@@ -168,7 +168,7 @@ export class StoreMember {
       member.limits.proposalBytesMax,
       (command, options, meter) => this.proposeNow(command, options, meter),
     );
-    this.gate = new SpaceQueue(member.diskSpace, store, clock);
+    this.spaceQueue = new SpaceQueue(member.spaceGate, store, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
     this.lessor = new Lessor({
       member,
@@ -177,7 +177,7 @@ export class StoreMember {
       electionTimeoutMs: deps.electionMaxMs,
       checkpointMs: deps.leaseCheckpointMs,
       isPrompt: deps.promptLeaseExpiry ?? false,
-      gate: this.gate,
+      spaceQueue: this.spaceQueue,
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.calls = new LeaseCalls({
@@ -216,7 +216,7 @@ export class StoreMember {
     this.untrack = volume?.track("database", () => store.sizes().totalBytes);
     if (volume !== undefined) volume.deletionBytes = followFullDeletion(store);
     if (volume !== undefined)
-      member.diskSpace.addState({
+      member.addStateVolume({
         volume,
         fileBytes: () => store.sizes().totalBytes,
         // A long value needs consecutive pages, and the latest commits still use theirs.
@@ -300,7 +300,7 @@ export class StoreMember {
       );
     }
     if (this.store.quotaRefusal(command) === null)
-      return this.member.diskSpace.levelForWrites === "full" && commandCostBytes(command) > 0
+      return this.member.diskSpace.levels.forWrites === "full" && commandCostBytes(command) > 0
         ? "no-space"
         : null;
     // A caller without write permission must not be able to block those that have it.
@@ -331,16 +331,16 @@ export class StoreMember {
   }
 
   private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {
-    const { gate } = this;
+    const { spaceQueue: queue } = this;
     // A caller without permission must not learn how many keys there are.
     const deletes =
-      gate.isLargeDeletion(command) && this.auth.view.authorize(options.principal ?? null, command) === null;
-    if (!deletes && (gate.isOpen || isEssentialCommand(command)))
+      queue.isLargeDeletion(command) && this.auth.view.authorize(options.principal ?? null, command) === null;
+    if (!deletes && (queue.isOpen || isEssentialCommand(command)))
       return this.encodeAndPropose(command, options, meter);
     const propose = (): Promise<Outcome> => this.encodeAndPropose(command, options, meter);
-    if (isEssentialCommand(command)) return gate.passDeletion(command, propose);
+    if (isEssentialCommand(command)) return queue.passDeletion(command, propose);
     const timeoutMs = options.timeoutMs ?? this.deps.requestTimeoutMs;
-    return gate.pass(commandCostBytes(command), deletes ? command : null, timeoutMs, propose);
+    return queue.pass(commandCostBytes(command), deletes ? command : null, timeoutMs, propose);
   }
 
   private encodeAndPropose(
@@ -636,7 +636,7 @@ export class StoreMember {
   /** Defragments this member's backend file and returns its free space. @throws MemberError */
   defragment(): Promise<void> {
     return this.measured("defragment", () =>
-      this.maintenance.defragment(this.deps.volume, (hasEnough) => this.member.diskSpace.shrink(hasEnough)),
+      this.maintenance.defragment(this.deps.volume, (hasEnough) => this.member.spaceGate.shrink(hasEnough)),
     );
   }
 

@@ -264,7 +264,7 @@ export class Autopilot {
     for (const { id } of engine.replica.roster.list()) {
       const history = this.failures.get(id) ?? new FailureHistory(timing);
       this.failures.set(id, history);
-      const isFull = engine.diskSpace.levelOf(id) === "full";
+      const isFull = engine.diskSpace.levels.of(id) === "full";
       history.observe(this.ledMs, stalled.includes(id) || isFull, this.incarnationOf(id));
     }
   }
@@ -304,12 +304,12 @@ export class Autopilot {
       const isStopping = isDeparted || this.seemsToStop(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= lagMax);
       const isVoter = node.config.voters.includes(id);
-      const isFull = engine.diskSpace.levelOf(id) === "full";
+      const isFull = engine.diskSpace.levels.of(id) === "full";
       if (isFull) this.fullAtMs.set(id, nowMs);
       // A full member has room for a moment whenever it compacts its log.
       const wasFull = isFull || nowMs - (this.fullAtMs.get(id) ?? Number.NEGATIVE_INFINITY) < timing.stableMs;
       // If the voters are full too, a full standby is no worse than they are, and better than losing a vote.
-      const isUnfit = wasFull && !isVoter && !engine.diskSpace.stopsMajority("full");
+      const isUnfit = wasFull && !isVoter && !engine.diskSpace.levels.stopsMajority("full");
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       const stats = engine.transport.stats(id);

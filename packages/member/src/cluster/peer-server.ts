@@ -206,7 +206,7 @@ export class PeerServer {
   private async answer(peer: NodeId, kind: number, bytes: Uint8Array): Promise<Uint8Array> {
     switch (kind) {
       case requestKind.room:
-        this.engine.diskSpace.noteReport(peer, bytes);
+        this.engine.diskSpace.levels.noteReport(peer, bytes);
         return new Uint8Array(0);
       case requestKind.probe:
         this.engine.progress.noteReport(peer, bytes);
@@ -317,7 +317,7 @@ export class PeerServer {
       const { engine } = this;
       const answer = (placement: Parameters<typeof encodePlacement>[0]): void =>
         resolve(encodePlacement(placement));
-      engine.proposalThrottle.pass(batch, () => {
+      engine.spaceGate.passProposals(batch, () => {
         if (engine.isRunning) engine.proposals.takeRemote({ peer, term, batch, carried, answer });
         else answer(definiteError("stopped", "this member is not accepting proposals"));
       });

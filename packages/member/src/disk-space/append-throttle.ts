@@ -13,31 +13,23 @@ import type { DiskSpace } from "./disk-space.ts";
 /** What an entry takes in the log besides its data, roughly. */
 const entryBytes = 32;
 
-/** The gate's callbacks to the loop. */
-export type AppendThrottleHandlers = {
-  deliver(message: Message): void;
-  /** Resolves when the write of the delivered entries has ended. Never rejects. */
-  untilWritten(): Promise<void>;
-};
-
-/** The gate of one member. */
+/** The throttle of one member. */
 export class AppendThrottle {
   private readonly loop: LoopContext;
   private readonly space: DiskSpace;
-  private readonly handlers: AppendThrottleHandlers;
+  private readonly deliver: (message: Message) => void;
   private readonly held: Message[] = [];
   /** What has passed, and is not in the log yet. */
   private passed: { readonly lastIndex: number; readonly bytes: number }[] = [];
 
-  constructor(loop: LoopContext, space: DiskSpace, handlers: AppendThrottleHandlers) {
+  constructor(loop: LoopContext, space: DiskSpace, deliver: (message: Message) => void) {
     this.loop = loop;
     this.space = space;
-    this.handlers = handlers;
+    this.deliver = deliver;
   }
 
-  /** Whether an append needs no {@link add}. */
-  get isOpen(): boolean {
-    return this.held.length === 0 && this.space.isAmple;
+  get isEmpty(): boolean {
+    return this.held.length === 0;
   }
 
   /** Delivers an append now or later. The leader repeats one that is dropped. */
@@ -45,26 +37,27 @@ export class AppendThrottle {
     const { held } = this;
     if (held.length >= this.loop.limits.inboxMax) return;
     if (held.push(message) > 1) return;
-    this.release(0);
+    this.release(false);
     if (held.length > 0) void this.makeRoom();
   }
 
   private async makeRoom(): Promise<void> {
     while (this.loop.isRunning) {
-      await this.handlers.untilWritten();
+      await this.space.steps.untilWritten();
       await this.space.makeRoomForEntries();
       this.passed = [];
-      if (this.release(this.space.stepBytes)) return;
+      if (this.release(true)) return;
     }
   }
 
-  /** Delivers the entries that fit, and at least `bytesMin`. Returns whether none is left. */
-  private release(bytesMin: number): boolean {
+  /** Delivers the entries that fit, and with `isForced` at least one step of them. Returns whether none is left. */
+  private release(isForced: boolean): boolean {
     const { held, loop } = this;
     const lastIndex = loop.log.storage.lastIndex();
     this.passed = this.passed.filter((one) => one.lastIndex > lastIndex);
     const passedBytes = this.passed.reduce((sum, { bytes }) => sum + bytes, 0);
-    let leftBytes = Math.max(bytesMin, this.space.bytesForEntries() - passedBytes);
+    const allowed = this.space.update();
+    let leftBytes = Math.max(isForced ? allowed.stepBytes : 0, allowed.entryBytes - passedBytes);
     for (let message = held[0]; message !== undefined; message = held[0]) {
       const { entries } = message;
       let [count, bytes] = [0, 0];
@@ -76,11 +69,11 @@ export class AppendThrottle {
       if (count < entries.length) {
         if (last === undefined) return false;
         held[0] = { ...message, index: last.index, logTerm: last.term, entries: entries.slice(count) };
-        this.handlers.deliver({ ...message, entries: entries.slice(0, count) });
+        this.deliver({ ...message, entries: entries.slice(0, count) });
         return false;
       }
       held.shift();
-      this.handlers.deliver(message);
+      this.deliver(message);
     }
     return true;
   }

@@ -33,7 +33,7 @@ export class VolumeMonitor {
 
   /** Called ten times per second. */
   poll(nowMs: number): void {
-    const isFull = this.space.level === "full";
+    const isFull = this.space.levels.own === "full";
     if (!isFull && nowMs < this.measureAtMs) return;
     // This also keeps a moment of room from counting as the end of a full volume.
     this.measureAtMs = nowMs + measureEveryMs;

@@ -26,7 +26,7 @@ import type { Transport } from "@quorate/transport";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import { AppendThrottle } from "../disk-space/append-throttle.ts";
 import { DiskSpace } from "../disk-space/disk-space.ts";
-import { ProposalThrottle } from "../disk-space/proposal-throttle.ts";
+import { SpaceGate } from "../disk-space/space-gate.ts";
 import { VolumeMonitor } from "../disk-space/volume-monitor.ts";
 import type { MemberEvent } from "../event.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
@@ -102,7 +102,7 @@ export class Engine implements LoopContext {
   readonly links: PeerLinks;
   readonly diskSpace: DiskSpace;
   readonly rest: Rest;
-  readonly proposalThrottle: ProposalThrottle;
+  readonly spaceGate: SpaceGate;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
@@ -150,7 +150,7 @@ export class Engine implements LoopContext {
     this.snapshotter = new Snapshotter(this, {
       healthOf: (peer) => this.conditions.health(peer),
       waitsForRoom: (peer) =>
-        this.diskSpace.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
+        this.diskSpace.levels.of(peer) === "full" && this.progress.stalled().includes(peer),
       stateVolume: () => this.diskSpace.state,
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
@@ -176,16 +176,13 @@ export class Engine implements LoopContext {
     this.proposals = new Proposals(this, conditions, this.batcher);
     this.flusher = new StateFlusher(this);
     this.diskSpace = new DiskSpace(this, conditions, {
+      untilWritten: () => nextIteration(clock).then(() => this.writer.drained()),
       commit: () => this.flusher.commit(),
       trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
     });
     this.volumeMonitor = new VolumeMonitor(this, this.diskSpace);
-    const untilWritten = (): Promise<void> => nextIteration(clock).then(() => this.writer.drained());
-    this.proposalThrottle = new ProposalThrottle(this, this.diskSpace, untilWritten);
-    this.appendThrottle = new AppendThrottle(this, this.diskSpace, {
-      deliver: (message) => this.enqueue(message),
-      untilWritten,
-    });
+    this.spaceGate = new SpaceGate(this, this.diskSpace);
+    this.appendThrottle = new AppendThrottle(this, this.diskSpace, (message) => this.enqueue(message));
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
     const gate = new CommitGate(log.storage.initialState().hardState.commit, this.node.lastIndex);
@@ -363,8 +360,10 @@ export class Engine implements LoopContext {
       return;
     }
     this.receivedMessages++;
-    if (message.type === MessageType.MsgApp && !this.appendThrottle.isOpen) this.appendThrottle.add(message);
-    else this.enqueue(message);
+    const { appendThrottle, spaceGate } = this;
+    if (message.type !== MessageType.MsgApp || (appendThrottle.isEmpty && spaceGate.isOpen()))
+      this.enqueue(message);
+    else appendThrottle.add(message);
   }
 
   private enqueue(message: Message): void {
@@ -536,7 +535,7 @@ export class Engine implements LoopContext {
   /** Whether anything needs the periodic work at its ordinary rate. */
   private get isBusy(): boolean {
     const { conditions, ticker, recovery, diskSpace } = this;
-    return conditions.isBusy || ticker.isHeld || !recovery.isDone || diskSpace.level !== "enough";
+    return conditions.isBusy || ticker.isHeld || !recovery.isDone || diskSpace.levels.own !== "enough";
   }
 
   private drain(nowMs: number): void {

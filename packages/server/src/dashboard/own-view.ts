@@ -121,7 +121,7 @@ export function ownLimits(
   const disks = member.volumeReports().map(
     ({ path, totalBytes, freeBytes, uses }, at): LimitView => ({
       ...{ kind: "disk", used: totalBytes - freeBytes, max: totalBytes, path, uses },
-      isFull: at === 0 && member.diskSpace.level === "full",
+      isFull: at === 0 && member.diskSpace.levels.own === "full",
     }),
   );
   if (!measuresProcess) return [...quota, ...disks];

@@ -73,7 +73,7 @@ export class MemberHealth implements HealthSource {
       ({ alarm }) => alarmNames[alarm] ?? `alarm ${alarm}`,
     );
     // A full volume raises no alarm, but callers get the same error.
-    return this.storeMember?.member.diskSpace.levelForWrites === "full" ? [...raised, "NOSPACE"] : raised;
+    return this.storeMember?.member.diskSpace.levels.forWrites === "full" ? [...raised, "NOSPACE"] : raised;
   }
 
   /** The member's status, or null before it has started. */

@@ -33,11 +33,11 @@ export function exportVolumes(metricSet: MetricSet, { member }: StoreMember): vo
         ),
   );
   metricSet.gauge("quorate_volume_full", "Whether a volume of this member has only its reserve left.", () =>
-    Number(member.diskSpace.level === "full"),
+    Number(member.diskSpace.levels.own === "full"),
   );
   metricSet.gauge(
     "quorate_volume_writes_rejected",
     "Whether this member rejects writes that need room, because its volume is full or no majority has room.",
-    () => Number(member.diskSpace.levelForWrites === "full"),
+    () => Number(member.diskSpace.levels.forWrites === "full"),
   );
 }

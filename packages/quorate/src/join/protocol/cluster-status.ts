@@ -105,9 +105,9 @@ function describeFullVolumes(
   { diskSpace }: Member<unknown>,
   peers: readonly PeerStatus[],
 ): readonly string[] {
-  const full = peers.filter(({ id }) => diskSpace.levelOf(id) === "full").map(nameOf);
+  const full = peers.filter(({ id }) => diskSpace.levels.of(id) === "full").map(nameOf);
   if (full.length === 0) return [];
-  const effect = diskSpace.stopsMajority("full") ? "all replicas reject" : "they reject";
+  const effect = diskSpace.levels.stopsMajority("full") ? "all replicas reject" : "they reject";
   return [
     `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume`,
   ];
