@@ -31,7 +31,7 @@ export const requestKind = {
   removal: 8,
   /** Whose last work do you still serve? The response is a {@link Drain}, as text. */
   drain: 9,
-  /** Reports the sender's level of disk space; see `disk-space/peer-levels.ts`. */
+  /** Reports the sender's level of disk space; see `loop/disk-space/peer-levels.ts`. */
   room: 10,
 } as const;
 

@@ -10,7 +10,7 @@ import {
   fitsWrite,
   type Sizes,
   type SpaceLevel,
-} from "../src/disk-space/assess.ts";
+} from "../src/loop/disk-space/assess.ts";
 
 /** 9,000 bytes of room beyond the reserve. */
 const usual: Sizes = {

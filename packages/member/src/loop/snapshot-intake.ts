@@ -4,8 +4,8 @@
 
 import { DiskError, StorageError, type Volume, type VolumeClaim } from "@quorate/storage";
 import type { SnapshotOffer, SnapshotWriter } from "@quorate/transport";
-import type { StateVolume } from "../disk-space/disk-space.ts";
 import type { CompleteLog } from "../member-log.ts";
+import type { StateVolume } from "./disk-space/disk-space.ts";
 
 const mebibyte = 1024 * 1024;
 

@@ -19,11 +19,11 @@ import {
 } from "@quorate/raft";
 import { type SnapshotOffer, type SnapshotWriter, type SnapshotReader as Transfer } from "@quorate/transport";
 import { nextIteration } from "../clock.ts";
-import type { StateVolume } from "../disk-space/disk-space.ts";
 import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
 import type { LoopContext } from "./context.ts";
+import type { StateVolume } from "./disk-space/disk-space.ts";
 import { type Followers, LogRetention } from "./log-retention.ts";
 import { Abandoned, PinnedSnapshot } from "./pinned-snapshot.ts";
 import { receiveSnapshot } from "./snapshot-intake.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { Conditions } from "../loop/conditions.ts";
-import type { LoopContext } from "../loop/context.ts";
+import type { Conditions } from "../conditions.ts";
+import type { LoopContext } from "../context.ts";
 import type { SpaceLevel } from "./assess.ts";
 
 /** From best to worst. A level's position is its number in a report. */

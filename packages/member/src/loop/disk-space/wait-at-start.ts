@@ -4,8 +4,8 @@
 
 import type { Clock } from "@quorate/foundation";
 import type { Volume } from "@quorate/storage";
-import type { MemberEvent } from "../event.ts";
-import { throwIfAborted } from "../start-signal.ts";
+import type { MemberEvent } from "../../event.ts";
+import { throwIfAborted } from "../../start-signal.ts";
 import { reportOf } from "./volume-monitor.ts";
 
 const retryEveryMs = 100;

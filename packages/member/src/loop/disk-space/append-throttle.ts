@@ -7,7 +7,7 @@
  */
 
 import type { Entry, Message } from "@quorate/raft";
-import type { LoopContext } from "../loop/context.ts";
+import type { LoopContext } from "../context.ts";
 import type { DiskSpace } from "./disk-space.ts";
 
 /** What an entry takes in the log besides its data, roughly. */

@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import type { LoopContext } from "../loop/context.ts";
+import type { LoopContext } from "../context.ts";
 import { commitBytes, fitsDeletion, fitsWrite } from "./assess.ts";
 import type { DiskSpace } from "./disk-space.ts";
 import { reportOf } from "./volume-monitor.ts";

@@ -4,9 +4,9 @@
 
 import { type NodeId, none, Role } from "@quorate/raft";
 import type { Volume } from "@quorate/storage";
-import type { Conditions } from "../loop/conditions.ts";
-import type { LoopContext } from "../loop/context.ts";
-import { requestKind } from "../peer-requests.ts";
+import { requestKind } from "../../peer-requests.ts";
+import type { Conditions } from "../conditions.ts";
+import type { LoopContext } from "../context.ts";
 import { type Assessment, assess, type Sizes, type SpaceLevel } from "./assess.ts";
 import { levelsOnWire, PeerLevels } from "./peer-levels.ts";
 

@@ -4,7 +4,7 @@
 
 import { lowVolumeBytes, otherFiles, type VolumeReport } from "@quorate/foundation";
 import type { Volume } from "@quorate/storage";
-import type { LoopContext } from "../loop/context.ts";
+import type { LoopContext } from "../context.ts";
 import type { DiskSpace } from "./disk-space.ts";
 
 const measureEveryMs = 1000;
