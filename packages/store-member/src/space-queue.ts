@@ -66,18 +66,19 @@ export class SpaceQueue {
     const turn = Promise.withResolvers<void>();
     const earlier = this.tail;
     this.tail = turn.promise;
+    let outcome: Promise<Outcome>;
     try {
       if (earlier !== null) await earlier;
       const mayPass = bytes === 0 || gate.admit("write", bytes) || (await gate.untilAdmitted(bytes, endMs));
       if (!mayPass) return noSpace;
       const deletedBytes = deletion === null ? 0 : await this.measure(deletion);
       if (deletedBytes > 0 && !gate.admit("deletion", deletedBytes)) return noSpace;
-      const outcome = deletedBytes === 0 ? propose() : gate.track("deletion", deletedBytes, propose());
-      return gate.track("write", bytes, outcome);
+      outcome = deletedBytes === 0 ? propose() : gate.track("deletion", deletedBytes, propose());
     } finally {
       if (this.tail === turn.promise) this.tail = null;
       turn.resolve();
     }
+    return gate.track("write", bytes, outcome);
   }
 
   private measure(command: Command): Promise<number> {
