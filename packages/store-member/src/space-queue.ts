@@ -43,7 +43,7 @@ export class SpaceQueue {
     }
   }
 
-  /** Calls `propose` unless the command is a deletion without room, which could never be committed. It passes waiting writes. */
+  /** Calls `propose` unless the command is a deletion without room, which could never be committed. A deletion overtakes waiting writes. */
   passDeletion<Value>(command: Command, propose: () => Promise<Value>): Promise<Value | Outcome> {
     if (!this.isLargeDeletion(command)) return propose();
     return this.measure(command).then<Value | Outcome>((bytes) =>

@@ -2,7 +2,7 @@
  * Holds the leader's entries back while this follower makes room for them. Otherwise its log would take the room that its database needs
  * to commit them, and without that commit the log cannot be compacted.
  *
- * It only slows the follower down: after each attempt to make room, some entries pass even if they do not fit, because a deletion may be
+ * The throttle only slows the follower down: after each attempt to make room, some entries pass even if they do not fit, because a deletion may be
  * behind them. To Raft, the messages were delayed or split on their way.
  */
 

@@ -27,7 +27,7 @@ type Steps = {
   untilWritten(): Promise<void>;
   /** Resolves when all that is applied now is committed. */
   commit(): Promise<void>;
-  /** Compacts the log. With `keepsNothing`, it keeps only what a responsive follower needs. Resolves to whether one needs any. */
+  /** Compacts the log. With `keepsNothing`, it keeps only what a responsive follower needs. Resolves to whether a follower needs any entry. */
   trim(keepsNothing: boolean): Promise<boolean>;
 };
 
@@ -131,7 +131,7 @@ export class DiskSpace {
       if (this.loop.isRunning && this.update().roomBytes <= 0) await this.steps.trim(keepsNothing);
   }
 
-  /** Gives up what this member can, until `hasEnough`. Resolves to whether nothing more can be expected. Never rejects. */
+  /** Frees space step by step, until `hasEnough`. Resolves to true if every step has run and no more can be freed. Never rejects. */
   shrink(
     hasEnough = (): boolean =>
       this.update().roomBytes >= 0 && !this.volumes.some((one) => one.isAtHiddenLimit),

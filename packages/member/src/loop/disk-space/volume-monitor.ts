@@ -1,5 +1,5 @@
 /**
- * Reports the room on this member's volumes to operators. Its events leave out the level `short`, which passes by itself.
+ * Reports the room on this member's volumes to operators. The events leave out the level `short`, which is temporary.
  */
 
 import { lowVolumeBytes, otherFiles, type VolumeReport } from "@quorate/foundation";
