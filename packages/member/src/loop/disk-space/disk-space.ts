@@ -85,12 +85,12 @@ export class DiskSpace {
     const { durable } = replica;
     const volume = this.state?.volume ?? log.volume;
     const availableBytes = volume?.availableBytes() ?? Infinity;
-    const { roomBytes = Infinity, owedBytes = 0 } = log.measure?.() ?? {};
+    const { roomBytes, owedBytes } = log.measure();
     return {
       isAwaited: this.isAwaited,
       reserveBytes: volume?.reserveBytes(availableBytes) ?? 0,
       logRoomBytes: roomBytes,
-      removableBytes: log.removableBytes?.(node.lastIndex) ?? 0,
+      removableBytes: log.removableBytes(node.lastIndex),
       uncommittedBytes: durable === null ? 0 : log.bytesFrom(durable.durableIndex + 1),
       bufferedBytes: durable?.bufferedBytes ?? 0,
       availableBytes,
