@@ -20,46 +20,43 @@ function layer(imports: string, rules: Partial<Layer> = {}): Layer {
   return { imports: names, testImports: [], isPure: false, isSeamed: false, ...rules };
 }
 
-const memberStack = "bytes raft storage transport machine member store registry store-member";
+const memberStack = "raft storage transport machine member store registry store-member";
 const serverStack = `${memberStack} registry-server etcd-api rpc server`;
 
 const libraries = {
   foundation: layer("", { imports: [], isPure: true }),
   raft: layer("", { imports: [], isPure: true, isSeamed: true }),
-  bytes: layer("", { isPure: true, isSeamed: true }),
   budget: layer("", { isPure: true }),
   "etcd-api": layer(""),
-  storage: layer("bytes raft"),
-  transport: layer("bytes raft"),
-  store: layer("bytes", { isSeamed: true }),
-  registry: layer("bytes raft", { isPure: true, isSeamed: true }),
-  machine: layer("bytes", { testImports: ["member"], isPure: true }),
-  member: layer("bytes raft storage transport machine", { testImports: ["store"], isSeamed: true }),
-  "store-member": layer("budget bytes raft storage transport member store registry", { isSeamed: true }),
+  storage: layer("raft"),
+  transport: layer("raft"),
+  store: layer("", { isSeamed: true }),
+  registry: layer("raft", { isPure: true, isSeamed: true }),
+  machine: layer("", { testImports: ["member"], isPure: true }),
+  member: layer("raft storage transport machine", { testImports: ["store"], isSeamed: true }),
+  "store-member": layer("budget raft storage transport member store registry", { isSeamed: true }),
   "registry-server": layer("budget storage member store registry store-member etcd-api", { isSeamed: true }),
-  archive: layer("bytes raft storage transport member store store-member", {
+  archive: layer("raft storage transport member store store-member", {
     testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
   }),
   doctor: layer("", { isPure: true }),
   dashboard: layer("doctor client"),
-  rpc: layer("budget bytes transport etcd-api"),
+  rpc: layer("budget transport etcd-api"),
   // Of the client, the server's metrics use only the layout of the keys and the reader of a machine's status.
   server: layer(
     "budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard client",
     {
-      testImports: ["bytes", "storage", "transport"],
+      testImports: ["storage", "transport"],
     },
   ),
-  tracing: layer("bytes raft member server"),
-  consul: layer("budget bytes member store registry store-member server", { testImports: ["rpc"] }),
-  daemon: layer("budget bytes raft storage member store store-member archive rpc server tracing consul"),
-  client: layer("bytes etcd-api machine"),
+  tracing: layer("raft member server"),
+  consul: layer("budget member store registry store-member server", { testImports: ["rpc"] }),
+  daemon: layer("budget raft storage member store store-member archive rpc server tracing consul"),
+  client: layer("etcd-api machine"),
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
-  operations: layer("bytes storage registry store-member archive etcd-api server client doctor"),
-  quorate: layer(
-    "bytes storage transport machine member store store-member etcd-api rpc server daemon client",
-  ),
+  operations: layer("storage registry store-member archive etcd-api server client doctor"),
+  quorate: layer("storage transport machine member store store-member etcd-api rpc server daemon client"),
   testkit: layer("budget raft transport store member store-member archive client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),

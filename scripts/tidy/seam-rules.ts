@@ -10,12 +10,16 @@ import { placeOf, type Tree } from "./tree.ts";
 /** A disk machine's own code writes real files, so no simulated disk can stand in for its directory. Time and network stay seams. */
 const diskMachineFolder = "packages/member/src/disk/";
 
+/** Simulated packages use this folder of `foundation`, so it follows their rules. */
+const bytesFolder = "packages/foundation/src/bytes/";
+
 /** Findings about names and modules that bypass a seam. */
 export function checkSeams(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     const { folder, area } = placeOf(file);
-    if (folder === null || area !== "src" || !layers.get(folder)?.isSeamed) continue;
+    if (folder === null || area !== "src") continue;
+    if (!layers.get(folder)?.isSeamed && !file.startsWith(bytesFolder)) continue;
     const add = (line: number, what: string, seam: string): void => {
       const message = `${what} bypasses the ${seam} seam.`;
       findings.push({

@@ -9,18 +9,18 @@ import { generate, isJudged } from "./generated.ts";
 import { type Mutant, mutate, root } from "./mutant.ts";
 
 test("generated mutants match their files, and the seed determines them", () => {
-  const mutants = generate("bytes", 5, 7);
+  const mutants = generate("foundation", 5, 7);
   assert.equal(mutants.length, 5);
   for (const mutant of mutants) {
     const text = readFileSync(resolve(root, mutant.file), "utf8");
     assert.notEqual(mutate(mutant, text), text, mutant.title);
   }
-  assert.deepEqual(generate("bytes", 5, 7), mutants);
-  assert.notDeepEqual(generate("bytes", 5, 8), mutants);
+  assert.deepEqual(generate("foundation", 5, 7), mutants);
+  assert.notDeepEqual(generate("foundation", 5, 8), mutants);
 });
 
 test("covering tests: report the test that kills a mutant, and the number of covering files", async () => {
-  const tests = await CoveringTests.measured(1, ["packages/bytes"]);
+  const tests = await CoveringTests.measured(1, ["packages/foundation/test/bytes"]);
   const found = await tests.judge(bugIn("byte-string.ts", "left.length === right.length &&", "false &&"), 60);
   assert.ok(found.killedBy?.includes(": (") === false && found.files > 0, `${found.files} files`);
   // The bound reader is tested where it is used.
@@ -29,7 +29,7 @@ test("covering tests: report the test that kills a mutant, and the number of cov
 });
 
 test("covering tests: a test that skips an operator's right side covers the operator", async () => {
-  const tests = await CoveringTests.measured(1, ["packages/bytes/test/records.test.ts"]);
+  const tests = await CoveringTests.measured(1, ["packages/foundation/test/bytes/records.test.ts"]);
   const bug = bugIn("byte-writer.ts", "> capacityKept &&", "> capacityKept ||");
   assert.equal((await tests.judge(bug, 0)).files, 1);
 });
@@ -50,5 +50,13 @@ test("a review applies only to a mutant with the same file, search text and repl
 });
 
 function bugIn(file: string, search: string, replace: string): Mutant {
-  return { id: 1, title: "", file: `packages/bytes/src/${file}`, search, replace, expected: [], note: "" };
+  return {
+    id: 1,
+    title: "",
+    file: `packages/foundation/src/bytes/${file}`,
+    search,
+    replace,
+    expected: [],
+    note: "",
+  };
 }

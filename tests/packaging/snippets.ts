@@ -17,9 +17,18 @@ export type Project = { readonly folder: string; readonly env: NodeJS.ProcessEnv
 
 /** The documents that users read, in a checkout. */
 export function documentsIn(cwd: string): string[] {
-  return globSync(["*.md", "{docs,deploy}/**/*.md", "packages/*/README.md", "examples/**/README.md"], {
-    cwd,
-  });
+  return globSync(
+    [
+      "*.md",
+      "{docs,deploy}/**/*.md",
+      "packages/*/README.md",
+      "packages/*/src/*/README.md",
+      "examples/**/README.md",
+    ],
+    {
+      cwd,
+    },
+  );
 }
 
 /** The documents of this checkout. */

@@ -2,7 +2,7 @@
  * Compares a member's log with the end of the archived one.
  */
 
-import { crc32 } from "@quorate/bytes";
+import { crc32 } from "@quorate/foundation/bytes";
 import type { LogAccess } from "@quorate/member";
 import type { Tip } from "./format/head.ts";
 

@@ -2,7 +2,7 @@
  * One process's side of the ownership protocol, whose rules are in the README. Every read and write of the head goes through here.
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import { ArchiveError } from "./archive-error.ts";
 import { ceilingsAbove, type Head, headKey, releasedLeaseMs } from "./format/head.ts";
 import type { Objects } from "./format/objects.ts";

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
-import { crc32 } from "@quorate/bytes";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { crc32 } from "@quorate/foundation/bytes";
 import { bytesOf } from "@quorate/testkit/text";
 import { keyOf, type RecordName } from "../src/format/records.ts";
 import { StreamUpload } from "../src/format/stream-upload.ts";

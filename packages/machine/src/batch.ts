@@ -6,8 +6,8 @@
  * ```
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader } from "@quorate/foundation/record-reader";
 import { addedBytes, type Changes, grownBytes } from "./growth.ts";
 import { checkFormat, type LoggedCommand, readCommand } from "./machine-format.ts";
 import { encodeOutcomes, type MachineOutcome, type MachineRunner } from "./machine-runner.ts";

@@ -7,8 +7,8 @@
  * ```
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader } from "@quorate/foundation/record-reader";
 
 /** How far the clocks of replicas may differ. */
 export const clockSkewMsMax = 30_000;

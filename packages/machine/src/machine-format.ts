@@ -15,8 +15,8 @@
  * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`. Later commands have a claim there; see `command-claim.ts`.
  */
 
-import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { CommandLedger } from "./command-ledger.ts";
 import { Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 

@@ -6,7 +6,7 @@
  * state, or the lowest of them that fit.
  */
 
-import { crc32, encodeText } from "@quorate/bytes";
+import { crc32, encodeText } from "@quorate/foundation/bytes";
 import { classOf, type MachineVersion, versionsOf } from "./define-machine.ts";
 
 const lengthMax = 70;

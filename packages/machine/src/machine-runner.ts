@@ -5,9 +5,9 @@
  * therefore runs under the same version on every member and in every replay, whichever newer versions a member's code has.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { claimOf, encodeClaim } from "./command-claim.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import {

@@ -5,7 +5,7 @@
  * not hold and leaves no reference to anything outside the state. Nothing is written to disk: after a crash, the log repeats the switch.
  */
 
-import { crc32, crc32c } from "@quorate/bytes";
+import { crc32, crc32c } from "@quorate/foundation/bytes";
 import { insideCommand } from "./command-scope.ts";
 import { classOf, type MachineVersion, versionsOf } from "./define-machine.ts";
 import { StateDecoder, StateEncoder, type VersionedState } from "./machine-format.ts";

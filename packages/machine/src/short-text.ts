@@ -3,8 +3,8 @@
  * those of `ByteWriter.text`.
  */
 
-import type { ByteWriter } from "@quorate/bytes";
-import { type ByteReader, decodeText } from "@quorate/bytes/record-reader";
+import type { ByteWriter } from "@quorate/foundation/bytes";
+import { type ByteReader, decodeText } from "@quorate/foundation/record-reader";
 
 const shortMax = 40;
 const hashMask = 1023;

@@ -7,8 +7,8 @@
  * directions can pause between any two elements.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { readText, writeShortAscii } from "./short-text.ts";
 
 /** Stored in logs and snapshots: never renumber. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { FormatError } from "@quorate/bytes/record-reader";
+import { FormatError } from "@quorate/foundation/record-reader";
 import { checkStateMachine } from "@quorate/member";
 import { randomStream } from "@quorate/testkit/random";
 import { defineMachine, type MachineVersion } from "../src/define-machine.ts";

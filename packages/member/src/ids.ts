@@ -2,7 +2,7 @@
  * Derives cluster and member IDs from names, so that they need no central allocation.
  */
 
-import { encodeText } from "@quorate/bytes";
+import { encodeText } from "@quorate/foundation/bytes";
 
 /** The 64-bit cluster ID of a token. Members with different tokens reject each other. */
 export function clusterIdOf(token: string): bigint {

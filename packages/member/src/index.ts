@@ -2,13 +2,13 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
-export { FormatError } from "@quorate/bytes/record-reader";
 export {
   definiteError,
   indeterminateError,
   MemberError,
   type MemberErrorCode,
 } from "@quorate/foundation/member-error";
+export { FormatError } from "@quorate/foundation/record-reader";
 export {
   type Command,
   createStateMachine,

@@ -2,14 +2,14 @@
  * The numbers and encodings of the requests that members exchange outside of Raft.
  */
 
-import { ByteWriter, putBefore } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter, putBefore } from "@quorate/foundation/bytes";
 import {
   definiteError,
   indeterminateError,
   type MemberError,
   type MemberErrorCode,
 } from "@quorate/foundation/member-error";
+import { ByteReader } from "@quorate/foundation/record-reader";
 
 /** Kinds of requests. The numbers are stable: members of different versions talk to each other. */
 export const requestKind = {

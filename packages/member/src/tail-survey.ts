@@ -15,8 +15,8 @@
  * An entry is therefore lost only if a disk has dropped it, and every voter that still has it also fails to win within its wait.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import type { Message, NodeId } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
 import { type Transport, TransportError } from "@quorate/transport";

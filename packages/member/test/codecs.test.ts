@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import fc from "fast-check";

@@ -2,8 +2,8 @@
  * Fuzz test of the payloads of requests, responses and inquiries between members.
  */
 
-import { FormatError } from "@quorate/bytes/record-reader";
 import { definiteError } from "@quorate/foundation/member-error";
+import { FormatError } from "@quorate/foundation/record-reader";
 import { emptyConfState, makeEntry } from "@quorate/raft";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeText } from "@quorate/bytes";
+import { encodeText } from "@quorate/foundation/bytes";
 import { decodePromises, encodeMessage } from "../src/discovery/messages.ts";
 
 const founders =

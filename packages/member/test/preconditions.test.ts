@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeText } from "@quorate/bytes";
 import { actionLifetimeMs } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
 

@@ -2,7 +2,7 @@
  * The checksum of all storage formats: CRC-32, seeded with the position of the data that it covers.
  */
 
-import { crc32 as checksum } from "@quorate/bytes";
+import { crc32 as checksum } from "@quorate/foundation/bytes";
 
 /**
  * Checksum of `bytes[from, to)`, continuing from `seed`: the checksum of the preceding bytes, or any number that the

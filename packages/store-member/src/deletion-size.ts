@@ -3,7 +3,7 @@
  * keys takes nearly as much room as they have.
  */
 
-import { noBytes, successorOf } from "@quorate/bytes";
+import { noBytes, successorOf } from "@quorate/foundation/bytes";
 import { type Command, type Operation, rangeRequest, type Store } from "@quorate/store";
 
 /** Measured with keys of 18 and 78 bytes. The factor includes the journal of a large commit. */

@@ -3,7 +3,7 @@
  * versions interoperate. A member rejects requests that it does not know.
  */
 
-import { ByteWriter, ByteReader as Reader } from "@quorate/bytes";
+import { ByteWriter, ByteReader as Reader } from "@quorate/foundation/bytes";
 import { FormatError } from "@quorate/member";
 import {
   type EncryptionAgreement,

@@ -7,7 +7,7 @@
  *     quorate-registry-backup 1 {"8127364":"a","9912873":"b"}
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import { definiteError, type MemberInfo } from "@quorate/member";
 import { DataPaths, type Disk, DiskError, type DiskFile } from "@quorate/storage";
 

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { crc32c } from "@quorate/bytes";
+import { crc32c } from "@quorate/foundation/bytes";
 import { MemoryDisk, nodeSha256, StorageError } from "@quorate/storage";
 import {
   HistoryExport,

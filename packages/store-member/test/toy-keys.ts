@@ -1,6 +1,6 @@
 /** Keys for encrypted values that need no cipher: each value comes out as other bytes, differently each time. */
 
-import { equalBytes, joinBytes } from "@quorate/bytes";
+import { equalBytes, joinBytes } from "@quorate/foundation/bytes";
 import type { EncryptionKeyName, ValueKeys } from "@quorate/store";
 import { bytesOf } from "@quorate/testkit/text";
 

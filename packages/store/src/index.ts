@@ -2,7 +2,7 @@
  * The public interface of `@quorate/store`. See README.md for the design and the invariants.
  */
 
-export { compareBytes, crc32c, prefixEnd, successorOf } from "@quorate/bytes";
+export { compareBytes, crc32c, prefixEnd, successorOf } from "@quorate/foundation/bytes";
 export { type AuthRole, rootName } from "./auth/auth-state.ts";
 export type { AuthorizedRequest, AuthStatus, AuthUser, AuthView } from "./auth/authorizer.ts";
 export type { Backend, BackendSizes, BackendView, Changes, Cursor, PinnedView } from "./backend/backend.ts";

@@ -2,7 +2,7 @@
  * Errors that are not outcomes: the environment failed, or an invariant was violated.
  */
 
-import { ByteReader as Reader } from "@quorate/bytes";
+import { ByteReader as Reader } from "@quorate/foundation/bytes";
 
 /**
  * The cause of a `StoreError`.

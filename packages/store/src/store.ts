@@ -2,7 +2,7 @@
  * The store: applies the log, serves reads and maintains watches. See README.md for the design and the invariants.
  */
 
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 import { rootName } from "./auth/auth-state.ts";
 import { Authorizer, type AuthView } from "./auth/authorizer.ts";
 import { type Backend, type BackendSizes, changesOf } from "./backend/backend.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { ByteTree } from "../src/backend/byte-tree.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
-import { crc32c } from "@quorate/bytes";
+import { crc32c } from "@quorate/foundation/bytes";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import fc from "fast-check";
 import { sha256 } from "../src/state/sha256.ts";

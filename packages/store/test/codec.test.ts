@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { putBefore } from "@quorate/bytes";
+import { putBefore } from "@quorate/foundation/bytes";
 import { command } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";

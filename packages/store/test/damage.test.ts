@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { equalBytes } from "@quorate/bytes";
+import { equalBytes } from "@quorate/foundation/bytes";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { allRecords, replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { type BackendView, changesOf } from "../src/backend/backend.ts";

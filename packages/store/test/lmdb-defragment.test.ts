@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { scratch } from "@quorate/testkit";
 import { commit } from "@quorate/testkit/fixtures/store/backend-contract";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";

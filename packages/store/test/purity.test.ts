@@ -27,10 +27,14 @@ function imports(name: string): string[] {
   );
 }
 
-test("the store imports only bytes and foundation, and lmdb only in the LMDB files", () => {
+test("the store imports only foundation, and lmdb only in the LMDB files", () => {
   for (const name of sources.keys()) {
     const outside = imports(name).filter((target) => !sources.has(target));
-    const allowed = new Set(["@quorate/bytes", "@quorate/foundation", ...(isLmdb(name) ? ["lmdb"] : [])]);
+    const allowed = new Set([
+      "@quorate/foundation/bytes",
+      "@quorate/foundation",
+      ...(isLmdb(name) ? ["lmdb"] : []),
+    ]);
     assert.deepEqual(
       outside.filter((target) => !allowed.has(target)),
       [],

@@ -3,7 +3,7 @@
  */
 
 import type { Context, SpanContext } from "@opentelemetry/api";
-import { ByteReader, ByteWriter } from "@quorate/bytes";
+import { ByteReader, ByteWriter } from "@quorate/foundation/bytes";
 import type { MessageType } from "@quorate/raft";
 import { contextBytes, readContext, writeContext } from "./trace-context.ts";
 

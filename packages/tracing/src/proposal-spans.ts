@@ -6,7 +6,7 @@
 
 import type { Context } from "@opentelemetry/api";
 import { trace } from "@opentelemetry/api";
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { SendTraceNote, Waiter, WriteReport } from "@quorate/member";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { encodeNote } from "./peer-note.ts";

@@ -3,7 +3,7 @@
  */
 
 import { type Context, ROOT_CONTEXT, type SpanContext, type TraceState, trace } from "@opentelemetry/api";
-import type { ByteWriter } from "@quorate/bytes";
+import type { ByteWriter } from "@quorate/foundation/bytes";
 
 /** Version, trace, span, flags; later versions may have more behind them (W3C Trace Context §3.2). */
 const traceparentPattern = /^(?!ff)([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;

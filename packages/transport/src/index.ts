@@ -2,8 +2,8 @@
  * The public interface of `@quorate/transport`: the seam, its two implementations, and their options.
  */
 
-export { ByteWriter } from "@quorate/bytes";
 export type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
+export { ByteWriter } from "@quorate/foundation/bytes";
 export {
   formatAddress,
   isAddress,

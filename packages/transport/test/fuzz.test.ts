@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ByteWriter, crc32 } from "@quorate/bytes";
+import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import type { Message } from "@quorate/raft";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import { WireError } from "../src/transport-error.ts";

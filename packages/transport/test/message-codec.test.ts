@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { EntryType, type Message, MessageType, makeEntry, makeMessage, messageName } from "@quorate/raft";
 import { WireError } from "../src/transport-error.ts";
 import {

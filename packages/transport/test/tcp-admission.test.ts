@@ -243,7 +243,7 @@ describe("TCP admission", () => {
   });
 
   test("a message with the wrong sender or recipient is rejected", {}, async (_network, one, dial) => {
-    const { ByteWriter } = await import("@quorate/bytes");
+    const { ByteWriter } = await import("@quorate/foundation/bytes");
     const { encodeBatched } = await import("../src/wire/message-codec.ts");
     for (const message of [
       heartbeat(3, 1, 1),

@@ -2,7 +2,7 @@
  * Checks that a bucket honours conditional writes. Some servers ignore the conditions, and some only when writes overlap.
  */
 
-import { encodeText } from "@quorate/bytes";
+import { encodeText } from "@quorate/foundation/bytes";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Bucket } from "./bucket.ts";
 

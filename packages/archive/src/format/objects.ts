@@ -14,8 +14,8 @@
  */
 
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
-import { crc32, encodeText, equalBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { crc32, encodeText, equalBytes } from "@quorate/foundation/bytes";
 import { settingName } from "@quorate/member/terms";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";

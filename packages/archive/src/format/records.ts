@@ -8,7 +8,7 @@
  * of the other kinds are the end of a stream whose beginning is in the objects `parts/TIME-STREAM-NUMBER`.
  */
 
-import { ByteReader, ByteWriter, decodeText, encodeText } from "@quorate/bytes";
+import { ByteReader, ByteWriter, decodeText, encodeText } from "@quorate/foundation/bytes";
 import type { Entry } from "@quorate/raft";
 import { ArchiveError } from "../archive-error.ts";
 

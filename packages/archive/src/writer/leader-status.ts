@@ -2,7 +2,7 @@
  * The request with which the other members learn from the leader what is archived, and take a share of its lease. Both messages are JSON.
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { silenceMsMin } from "../buckets/bucket.ts";

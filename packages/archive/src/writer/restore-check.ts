@@ -3,8 +3,8 @@
  * Equal names do not show the first: a directory may not be shared, and a bucket may be at another endpoint.
  */
 
-import { decodeText } from "@quorate/bytes";
 import { errorMessage, pause } from "@quorate/foundation";
+import { decodeText } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/member";
 import { hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";

@@ -2,8 +2,8 @@
  * Appends a member's committed entries, snapshots and registry to the archive: uploads records, and then replaces the head.
  */
 
-import { ByteWriter } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { StoreMember } from "@quorate/store-member";
 import { type Deployment, labelOf } from "../deployment.ts";
 import {

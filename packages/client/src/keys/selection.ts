@@ -3,12 +3,12 @@
  */
 
 import { isUint8Array } from "node:util/types";
-import { encodeText, prefixEnd as endOfPrefix, noBytes } from "@quorate/bytes";
+import { encodeText, prefixEnd as endOfPrefix, noBytes } from "@quorate/foundation/bytes";
 import { checkBytes, checkOptions } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 
 /** The smallest key greater than the given one. */
-export { successorOf as keyAfter } from "@quorate/bytes";
+export { successorOf as keyAfter } from "@quorate/foundation/bytes";
 
 /** Bytes, or text that is sent as UTF-8. */
 export type Bytes = string | Uint8Array;

@@ -2,8 +2,8 @@
  * A key in the queue of a lock or a semaphore, from its put until it is known to be deleted.
  */
 
-import { joinBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { joinBytes } from "@quorate/foundation/bytes";
 import { onAbort } from "../abort.ts";
 import { retryDelayMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";

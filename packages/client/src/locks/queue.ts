@@ -7,7 +7,7 @@
  * enter its queue one at a time.
  */
 
-import { joinBytes } from "@quorate/bytes";
+import { joinBytes } from "@quorate/foundation/bytes";
 import { Cancellation, onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";

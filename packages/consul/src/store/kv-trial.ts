@@ -4,7 +4,7 @@
  */
 
 import type { CallAccount } from "@quorate/budget";
-import { compareBytes, equalBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, equalBytes, successorOf } from "@quorate/foundation/bytes";
 import {
   type Compare,
   CompareResult,

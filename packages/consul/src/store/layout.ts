@@ -2,7 +2,7 @@
  * The key layout in the store and the format of records, which is JSON so that people and etcd clients can read them.
  */
 
-import { decodeText, encodeText, prefixEnd } from "@quorate/bytes";
+import { decodeText, encodeText, prefixEnd } from "@quorate/foundation/bytes";
 import { Fields } from "../http/fields.ts";
 import { jsonNumber, parseJson, toJson } from "../http/json.ts";
 

@@ -3,9 +3,9 @@
  * "Departures" in the README.
  */
 
-import { decodeText } from "@quorate/bytes/record-reader";
 import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import { decodeText } from "@quorate/foundation/record-reader";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";

@@ -3,8 +3,8 @@
  * code and definiteness.
  */
 
-import { FormatError } from "@quorate/bytes/record-reader";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
+import { FormatError } from "@quorate/foundation/record-reader";
 import type { NodeId } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import { copyBytes, isBytes } from "../given-bytes.ts";

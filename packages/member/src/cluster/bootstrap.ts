@@ -22,10 +22,10 @@
  * another one is rejected (`incarnation-guard.ts`).
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { pause } from "@quorate/foundation";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError, type MemberError } from "@quorate/foundation/member-error";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";

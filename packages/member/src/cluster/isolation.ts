@@ -7,10 +7,10 @@
  * links are down, it is reactivated by an anonymous inquiry at its address, which any member may send.
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
+import { decodeText } from "@quorate/foundation/record-reader";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { IsolationMark } from "@quorate/storage";
 import { TransportError } from "@quorate/transport";

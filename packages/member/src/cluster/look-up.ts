@@ -6,10 +6,10 @@
  * must still verify that it has not participated before and lost its disk.
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText, FormatError } from "@quorate/bytes/record-reader";
 import { errorMessage, pause } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import { definiteError, type MemberError } from "@quorate/foundation/member-error";
+import { decodeText, FormatError } from "@quorate/foundation/record-reader";
 import type { ConfState, NodeId } from "@quorate/raft";
 import type { MemberClock } from "../clock.ts";
 import { addressKey } from "../loop/address-book.ts";

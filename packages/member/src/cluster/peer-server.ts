@@ -2,15 +2,15 @@
  * Serves the requests of peers, including the administrative calls that followers forward to the leader.
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText } from "@quorate/bytes/record-reader";
 import { actionLifetimeMs, errorMessage, pause } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import {
   definiteError,
   indeterminateError,
   MemberError,
   type MemberErrorCode,
 } from "@quorate/foundation/member-error";
+import { decodeText } from "@quorate/foundation/record-reader";
 import { type NodeId, none, Role } from "@quorate/raft";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import type { Engine } from "../loop/engine.ts";

@@ -7,8 +7,8 @@
  * ```
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader } from "@quorate/foundation/record-reader";
 import { type Message, MessageType, makeMessage, type NodeId } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { requestKind } from "../peer-requests.ts";

@@ -3,8 +3,8 @@
  * from incoming requests and from each other's contacts, so one common name is enough.
  */
 
-import { FormatError } from "@quorate/bytes/record-reader";
 import { pause, toError } from "@quorate/foundation";
+import { FormatError } from "@quorate/foundation/record-reader";
 import type { NodeId } from "@quorate/raft";
 import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";

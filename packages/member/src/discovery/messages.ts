@@ -2,8 +2,8 @@
  * The inquiries with which nodes find each other, form a cluster and join it, and the contents of the join record. All are JSON.
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText, FormatError } from "@quorate/bytes/record-reader";
+import { encodeText } from "@quorate/foundation/bytes";
+import { decodeText, FormatError } from "@quorate/foundation/record-reader";
 import type { NodeId } from "@quorate/raft";
 import { isAddress } from "@quorate/transport";
 import type { Claim } from "../life-cycle/identity-verdicts.ts";

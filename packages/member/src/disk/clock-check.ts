@@ -3,9 +3,9 @@
  * therefore stamps only after a majority of the voters has confirmed its clock, and asks again when that clock has jumped.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
+import { ByteReader } from "@quorate/foundation/record-reader";
 import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
 import type { Host } from "../host.ts";
 import type { Member } from "../member.ts";

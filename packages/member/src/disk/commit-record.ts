@@ -7,8 +7,8 @@
  * ```
  */
 
-import { ByteWriter, crc32 } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { readValue, writeValue } from "@quorate/machine";
 import { DamageError } from "../damage.ts";
 import type { IdRow } from "./id-table.ts";

@@ -9,10 +9,10 @@
  * serial number. The ledger has one row per lane, so its size depends on the concurrent calls, and not on their rate.
  */
 
-import { ByteWriter, crc32 } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { CommandLedger, findIdProblem, outcomeLifetimeMs, readValue, writeValue } from "@quorate/machine";
 import type { Random } from "@quorate/raft";
 

@@ -5,7 +5,7 @@
  * that resumes skips what its receiver has.
  */
 
-import { encodeText } from "@quorate/bytes";
+import { encodeText } from "@quorate/foundation/bytes";
 import type { SnapshotReader } from "@quorate/machine";
 import type { Snapshot } from "@quorate/raft";
 import { ContentChecksum } from "@quorate/storage";

@@ -5,8 +5,8 @@
  * Only the leader sees progress. While any member makes none, the leader reports that to the others in the body of a probe.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader } from "@quorate/foundation/record-reader";
 import { type Message, MessageType, type NodeId, Role } from "@quorate/raft";
 import { requestKind } from "../peer-requests.ts";
 import type { Conditions } from "./conditions.ts";

@@ -10,10 +10,10 @@
  * names that state. If a command has changed it after all, every member skips the entry.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import type { CancelTimer } from "@quorate/foundation";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { type MachineOutcome, type MachineRunner, MigrationQueue, messageOf } from "@quorate/machine";
 import { versionsOf } from "@quorate/machine/define";
 import { type MemberClock, nextIteration } from "../clock.ts";

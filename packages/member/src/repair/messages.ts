@@ -2,8 +2,8 @@
  * The requests with which a member repairs itself, and their responses. The numbers are stable.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { type Entry, type EntryType, makeEntry } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
 import type { Link, LogFragment } from "./log-chain.ts";

@@ -2,8 +2,8 @@
  * The contents of the repair record: damage that a running member has found and the next start repairs, and the earlier repairs.
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText } from "@quorate/bytes/record-reader";
+import { encodeText } from "@quorate/foundation/bytes";
+import { decodeText } from "@quorate/foundation/record-reader";
 import type { NodeId } from "@quorate/raft";
 import { type RecordFile, StorageError } from "@quorate/storage";
 import type { Damage } from "../damage.ts";

@@ -2,7 +2,7 @@
  * The links of a member under repair: it queries its peers, serves those that are under repair too, and votes.
  */
 
-import { FormatError } from "@quorate/bytes/record-reader";
+import { FormatError } from "@quorate/foundation/record-reader";
 import type { Message, NodeId } from "@quorate/raft";
 import type { DamagedLog } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";

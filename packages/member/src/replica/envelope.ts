@@ -11,8 +11,8 @@
  * An empty entry is a leader's first in its term, or replaces a rejected membership change.
  */
 
-import { ByteWriter, putBefore, Slab } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter, putBefore, Slab } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import type { NodeId } from "@quorate/raft";
 
 /** Identifies a proposal: its member, that member's incarnation, and a serial number. */

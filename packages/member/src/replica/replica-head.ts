@@ -12,8 +12,8 @@
  * from it.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import type { PacedWriter, SnapshotReader, SnapshotWriter } from "@quorate/machine";
 
 /** The snapshot header, which precedes the machine's state. */

@@ -5,10 +5,10 @@
  * same entries give the same replica on every member.
  */
 
-import { ByteWriter, encodeText, equalBytes } from "@quorate/bytes";
-import { ByteReader, decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { ByteWriter, encodeText, equalBytes } from "@quorate/foundation/bytes";
 import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
+import { ByteReader, decodeText } from "@quorate/foundation/record-reader";
 import type {
   Command,
   DurableState,

@@ -5,10 +5,10 @@
  * membership changes, along with the requester and the time (by the proposer's wall clock, for display only).
  */
 
-import { encodeText } from "@quorate/bytes";
-import { decodeText, FormatError } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import { definiteError, type MemberError } from "@quorate/foundation/member-error";
+import { decodeText, FormatError } from "@quorate/foundation/record-reader";
 import {
   asV2,
   type ConfState,

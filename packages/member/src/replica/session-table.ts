@@ -4,8 +4,8 @@
  * It is part of the replicated state. Everything about it, eviction included, follows from the log alone.
  */
 
-import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 
 /** How a session's command is to be treated. */
 export type SessionVerdict =

@@ -3,9 +3,9 @@
  */
 
 import type { Replayed } from "@quorate/archive";
-import { successorOf } from "@quorate/bytes";
 import type { WireRange } from "@quorate/client";
 import { RangeRequest } from "@quorate/etcd-api";
+import { successorOf } from "@quorate/foundation/bytes";
 import type { ExportSource } from "../transfer/export-keys.ts";
 
 const pageBytes = 2 * 1024 * 1024;

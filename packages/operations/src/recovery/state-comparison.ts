@@ -2,7 +2,6 @@
  * Verifies that all members hold the same data. Each returns a SHA-256 of its keys at a revision that all of them have.
  */
 
-import { encodeText } from "@quorate/bytes";
 import {
   clusterService,
   kvService,
@@ -12,6 +11,7 @@ import {
   StatusRequest,
 } from "@quorate/etcd-api";
 import { compareHashes } from "@quorate/foundation";
+import { encodeText } from "@quorate/foundation/bytes";
 import {
   accessOf,
   bodyOf,

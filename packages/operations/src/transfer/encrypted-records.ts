@@ -3,7 +3,6 @@
  * can import it. The members do the encryption, so the keys never leave them.
  */
 
-import { startsWith } from "@quorate/bytes";
 import {
   EncryptionStatusRequest,
   encryptionService,
@@ -11,6 +10,7 @@ import {
   OpenRequest,
   SealRequest,
 } from "@quorate/etcd-api";
+import { startsWith } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import type { ExportRecord } from "./export-format.ts";
 import { splitBatches } from "./record-batches.ts";

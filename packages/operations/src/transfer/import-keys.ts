@@ -2,9 +2,9 @@
  * Imports keys from a running cluster or an export, and verifies the result.
  */
 
-import { equalBytes } from "@quorate/bytes";
 import { type Bytes, toBytes, toWireRange } from "@quorate/client";
 import { clusterService, kvService, MemberListRequest, RangeRequest } from "@quorate/etcd-api";
+import { equalBytes } from "@quorate/foundation/bytes";
 import type { FileInput } from "../files/input-file.ts";
 import { abortable, checkChoice, type OperationOptions, type RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";

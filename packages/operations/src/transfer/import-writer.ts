@@ -5,7 +5,6 @@
  * Each batch of keys is read in one transaction. The differences are written in a second, on the condition that nothing changed.
  */
 
-import { equalBytes } from "@quorate/bytes";
 import {
   Compare,
   CompareResult,
@@ -19,6 +18,7 @@ import {
   RequestOp,
   TxnRequest,
 } from "@quorate/etcd-api";
+import { equalBytes } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { messageOf, quote } from "../text.ts";

@@ -3,7 +3,7 @@
  * ignores.
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import type { NodeId } from "@quorate/raft";
 import { topicCharsMax } from "../index-table.ts";
 import { bucketCount, digestLength } from "../records/digest.ts";

@@ -6,7 +6,7 @@
  * their data is stored in blocks, empty blocks are reused, and readers get copies.
  */
 
-import { Slab } from "@quorate/bytes";
+import { Slab } from "@quorate/foundation/bytes";
 import { type Entry, type EntryType, makeEntry } from "@quorate/raft";
 
 /** What an entry costs in memory besides its data, roughly. */

@@ -3,7 +3,7 @@
  * of the last segment is preallocated zeros. They are all read, because nothing else proves that they contain no data.
  */
 
-import { equalBytes, noBytes } from "@quorate/bytes";
+import { equalBytes, noBytes } from "@quorate/foundation/bytes";
 import type { DiskFile } from "../disk/disk.ts";
 import { alignToSector, viewOf } from "../layout.ts";
 import { corrupt } from "../storage-error.ts";

@@ -7,7 +7,7 @@
  * counts as "no".
  */
 
-import { equalBytes } from "@quorate/bytes";
+import { equalBytes } from "@quorate/foundation/bytes";
 import {
   type CallOptions,
   FormatError,

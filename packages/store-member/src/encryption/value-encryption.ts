@@ -3,8 +3,8 @@
  * re-encrypts stale versions and retires earlier keys.
  */
 
-import { equalBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { equalBytes } from "@quorate/foundation/bytes";
 import { definiteError, MemberError } from "@quorate/member";
 import {
   activeKey,

@@ -5,7 +5,7 @@
  * page of its own tree, or contains that page inline. Numbers are little-endian. Malformed data raise a RangeError.
  */
 
-import { crc32c } from "@quorate/bytes";
+import { crc32c } from "@quorate/foundation/bytes";
 import type { DiskFile } from "@quorate/storage";
 
 export const boltMagic = 0xed0cdaed;

@@ -2,7 +2,7 @@
  * Exports a store's state in etcd's database layout. `etcd-import.ts` describes the buckets.
  */
 
-import { ByteWriter, encodeText, noBytes, writeU64be } from "@quorate/bytes";
+import { ByteWriter, encodeText, noBytes, writeU64be } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/member";
 import type { ExportedVersion, HistoryExport } from "@quorate/store";
 import { type BoltWriter, boltKeyBytesMax } from "./bolt-writer.ts";

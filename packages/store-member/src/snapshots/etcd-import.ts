@@ -12,7 +12,7 @@
  * Buckets about the old cluster's members are left out: a restored cluster has its own.
  */
 
-import { decodeText, noBytes, readU64be } from "@quorate/bytes";
+import { decodeText, noBytes, readU64be } from "@quorate/foundation/bytes";
 import { type Alarm, type Backend, HistoryImport, type KeyValue, type Permission } from "@quorate/store";
 import type { BoltElement, BoltFile } from "./bolt-file.ts";
 

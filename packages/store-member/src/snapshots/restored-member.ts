@@ -2,8 +2,8 @@
  * The file beside a restored state that holds the member's identity until its first start. After that the log holds it.
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import { definiteError, type PeerSpec } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
 import { DataPaths, type Disk, DiskError, NodeDisk } from "@quorate/storage";

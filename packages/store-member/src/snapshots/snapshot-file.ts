@@ -12,7 +12,7 @@
  * the same SHA-256 behind it, or without, if it was copied from a data directory.
  */
 
-import { equalBytes } from "@quorate/bytes";
+import { equalBytes } from "@quorate/foundation/bytes";
 import {
   asStorageError,
   type Disk,

@@ -8,7 +8,7 @@
  * ```
  */
 
-import { ByteWriter, compareBytes, crc32c, decodeText, encodeText, noBytes } from "@quorate/bytes";
+import { ByteWriter, compareBytes, crc32c, decodeText, encodeText, noBytes } from "@quorate/foundation/bytes";
 import { readPermission, writePermission } from "../commands/command-codec.ts";
 import type { AuthRejectionCode } from "../commands/outcome.ts";
 import {

@@ -15,7 +15,7 @@
  * alarms require root.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import type { AuthRejectionCode } from "../commands/outcome.ts";
 import {
   AlarmAction,

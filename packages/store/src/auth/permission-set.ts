@@ -3,7 +3,7 @@
  * allowed if it lies within one interval, even if that interval combines several permissions.
  */
 
-import { compareBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, successorOf } from "@quorate/foundation/bytes";
 import { isEmptyRange, type KeyRange } from "../keys/key-range.ts";
 
 /** No key is empty: this one is the first. */

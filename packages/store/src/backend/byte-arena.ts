@@ -5,7 +5,7 @@
  * Nothing is freed individually; an arena is released as a whole. Readers therefore get copies.
  */
 
-import { heapBytesMax, Slab } from "@quorate/bytes";
+import { heapBytesMax, Slab } from "@quorate/foundation/bytes";
 import type { Backend } from "./backend.ts";
 import type { KeyStorage } from "./byte-tree.ts";
 import { type Chunk, ChunkPool, chunkBytes, SpilledChunks } from "./chunks.ts";

@@ -6,7 +6,7 @@
  * Nodes may be under-full after deletions, but never empty: these trees either grow or are discarded whole.
  */
 
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 
 const nodeEntriesMax = 64;
 

@@ -4,7 +4,7 @@
  * because a snapshot is restored into another generation.
  */
 
-import { compareBytes, crc32, partOf, readU32be, writeU32be } from "@quorate/bytes";
+import { compareBytes, crc32, partOf, readU32be, writeU32be } from "@quorate/foundation/bytes";
 import { StoreError } from "../store-error.ts";
 import type { Cursor } from "./backend.ts";
 

@@ -2,8 +2,8 @@
  * The chunks of an arena: a pool that reuses them, and a scratch file for those of a very large command.
  */
 
-import { crc32c } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
+import { crc32c } from "@quorate/foundation/bytes";
 import { StoreError } from "../store-error.ts";
 import type { ScratchFile } from "./backend.ts";
 

@@ -9,8 +9,8 @@
  * supports, so that a version without journal support cannot open a half-changed state.
  */
 
-import { ByteWriter, compareBytes, readU32be, writeU32be } from "@quorate/bytes";
 import { toError } from "@quorate/foundation";
+import { ByteWriter, compareBytes, readU32be, writeU32be } from "@quorate/foundation/bytes";
 import { ByteReader, StoreError } from "../store-error.ts";
 import { type Backend, type BackendView, type Change, type Changes, changesOf } from "./backend.ts";
 

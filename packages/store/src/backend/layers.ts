@@ -2,7 +2,7 @@
  * Changes that are not in the backend yet, as layers above it. The newest layer that contains a key wins.
  */
 
-import { compareBytes, noBytes } from "@quorate/bytes";
+import { compareBytes, noBytes } from "@quorate/foundation/bytes";
 import { portionKeys } from "../steps.ts";
 import type { BackendView, Cursor } from "./backend.ts";
 import type { ByteArena } from "./byte-arena.ts";

@@ -3,7 +3,7 @@
  * each, which costs more than the lookup and burdens the garbage collector.
  */
 
-import { Slab } from "@quorate/bytes";
+import { Slab } from "@quorate/foundation/bytes";
 
 const slab = new Slab();
 /** Whether lmdb is known to mark the buffers that it reuses. An unmarked buffer then belongs to one long value. */

@@ -2,8 +2,8 @@
  * One open LMDB file: its transactions, its pinned views, and the interpretation of its errors.
  */
 
-import { readU32be } from "@quorate/bytes";
 import { errorMessage, isNoSpace, platformCauseOf, toError } from "@quorate/foundation";
+import { readU32be } from "@quorate/foundation/bytes";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import {

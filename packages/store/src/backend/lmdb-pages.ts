@@ -11,7 +11,7 @@
  * ```
  */
 
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 import { damagedState } from "./checked-records.ts";
 
 /** Work that yields the part of the file that it needs, and is resumed with those bytes, in `room` if it gives that. @internal */

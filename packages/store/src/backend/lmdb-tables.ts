@@ -8,7 +8,14 @@
  * byte longer, so the two cannot collide.
  */
 
-import { compareBytes, joinBytes, noBytes, readU32be, startsWith, writeU32be } from "@quorate/bytes";
+import {
+  compareBytes,
+  joinBytes,
+  noBytes,
+  readU32be,
+  startsWith,
+  writeU32be,
+} from "@quorate/foundation/bytes";
 import type { Database, RangeIterable, Transaction } from "lmdb";
 import { invariant, StoreError } from "../store-error.ts";
 import type { BackendView, Cursor } from "./backend.ts";

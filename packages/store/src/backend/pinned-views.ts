@@ -11,7 +11,7 @@
  * writes down.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { StoreError } from "../store-error.ts";
 import type { Backend, BackendView, Cursor, PinnedView } from "./backend.ts";
 import { type Layer, LayeredView } from "./layers.ts";

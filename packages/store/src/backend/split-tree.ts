@@ -3,7 +3,7 @@
  * table thus keeps a small tree, however large the other tables are.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { asGiven, ByteTree, type KeyStorage, type TreeCursor } from "./byte-tree.ts";
 
 type Part<V> = { readonly prefix: number; readonly tree: ByteTree<V> };

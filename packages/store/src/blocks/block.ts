@@ -8,7 +8,7 @@
  * An entry that exceeds the size of a block is the only one in its block.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { checksumBytes } from "../backend/checked-records.ts";
 
 /** What LMDB takes of a large record's first page. */

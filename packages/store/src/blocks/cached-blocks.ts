@@ -5,7 +5,7 @@
  * its pinned copies can therefore share the cache.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { Block, blockBytesMax } from "./block.ts";
 import { type NumberedRecords, recordOf } from "./numbered-records.ts";

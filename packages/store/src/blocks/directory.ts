@@ -9,7 +9,7 @@
  * ```
  */
 
-import { ByteWriter, noBytes } from "@quorate/bytes";
+import { ByteWriter, noBytes } from "@quorate/foundation/bytes";
 import { damagedState } from "../backend/checked-records.ts";
 import { ByteReader } from "../store-error.ts";
 import { compareParts } from "./block.ts";

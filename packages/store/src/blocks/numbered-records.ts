@@ -2,7 +2,7 @@
  * A table of checksummed records whose keys are numbers: blocks, directory pages or long values.
  */
 
-import { readU32be, writeU32be } from "@quorate/bytes";
+import { readU32be, writeU32be } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import {
   checkedCursor,

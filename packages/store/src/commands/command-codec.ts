@@ -3,7 +3,7 @@
  * either returns exactly what was encoded or throws `corrupt` (damaged) or `format` (written by a newer version).
  */
 
-import { ByteWriter, lentBytesMin, Slab, withHeadRoom } from "@quorate/bytes";
+import { ByteWriter, lentBytesMin, Slab, withHeadRoom } from "@quorate/foundation/bytes";
 import { readAgreement, writeAgreement } from "../encryption/encryption-state.ts";
 import { finish, type Steps } from "../steps.ts";
 import { ByteReader, StoreError } from "../store-error.ts";
@@ -104,7 +104,7 @@ export function encodeCommand(command: Command, principal: Principal | null = nu
 
 /**
  * The same for a command with long values, which are copied in portions. The result has room before it, for the head of what it is
- * wrapped in (`putBefore` of `@quorate/bytes`).
+ * wrapped in (`putBefore` of `@quorate/foundation/bytes`).
  */
 export function* encodeInSteps(command: Command, principal: Principal | null): Steps<Uint8Array> {
   const writer = new ByteWriter({ mayLend: true });

@@ -2,7 +2,7 @@
  * Executes operations on keys, alone or in transactions: conditions first, then everything that could fail, then the writes.
  */
 
-import { compareBytes, noBytes } from "@quorate/bytes";
+import { compareBytes, noBytes } from "@quorate/foundation/bytes";
 import { type Decryptor, encryptionKeyId } from "../encryption/encrypted-value.ts";
 import { activeKey, type EncryptionState, isEncryptedKey } from "../encryption/encryption-state.ts";
 import { type IndexEntry, isLive } from "../keys/index-entry.ts";

@@ -2,7 +2,7 @@
  * Executes range requests: which rows, in which order, and how many there are.
  */
 
-import { compareBytes, noBytes } from "@quorate/bytes";
+import { compareBytes, noBytes } from "@quorate/foundation/bytes";
 import { type Decryptor, decryptRows } from "../encryption/encrypted-value.ts";
 import { type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { KeyValue } from "../keys/key-value.ts";

@@ -3,7 +3,7 @@
  * order, since clients see which one fails first.
  */
 
-import { compareBytes, noBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, noBytes, successorOf } from "@quorate/foundation/bytes";
 import { ByteTree } from "../backend/byte-tree.ts";
 import { higherEnd, isEmptyRange, type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { RejectionCode } from "./outcome.ts";

@@ -6,7 +6,7 @@
  * functions fill in etcd's defaults.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import type { EncryptionAgreement } from "../encryption/encryption-state.ts";
 
 /** RangeRequest.SortOrder. */

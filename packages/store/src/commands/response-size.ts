@@ -3,7 +3,7 @@
  * the command is proposed. The state may change before the command is applied, so the result is not a bound.
  */
 
-import { compareBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, successorOf } from "@quorate/foundation/bytes";
 import { IndexCursor } from "../keys/index-cursor.ts";
 import { type IndexEntry, isLive } from "../keys/index-entry.ts";
 import { type KeyRange, keyRange, rangeHolds } from "../keys/key-range.ts";

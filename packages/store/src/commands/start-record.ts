@@ -4,7 +4,7 @@
  * It is stored as a sidecar, outside the digests. Release 0.6.0 therefore keeps it unread, and passes it on in snapshots.
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, StoreError } from "../store-error.ts";
 
 /** All numbers are 0 in a store that has had no such start. @internal */

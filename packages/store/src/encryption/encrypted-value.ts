@@ -9,7 +9,7 @@
  * value cannot be mistaken for an encrypted one.
  */
 
-import { joinBytes, printableText } from "@quorate/bytes";
+import { joinBytes, printableText } from "@quorate/foundation/bytes";
 import type { KeyValue } from "../keys/key-value.ts";
 import { costOfBytes, type Pace, type Steps } from "../steps.ts";
 import { StoreError } from "../store-error.ts";

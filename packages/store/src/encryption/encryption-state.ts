@@ -3,7 +3,7 @@
  * state, so they change at the same log entry on every member. The key material is never in the state.
  */
 
-import { type ByteWriter, equalBytes, prefixEnd, startsWith } from "@quorate/bytes";
+import { type ByteWriter, equalBytes, prefixEnd, startsWith } from "@quorate/foundation/bytes";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
 import type { ByteReader } from "../store-error.ts";
 

@@ -6,7 +6,7 @@
  * is stored, and none can appear again. That holds whatever is applied during the scan.
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { ReadableKeys } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { costOfBytes } from "../steps.ts";

@@ -9,7 +9,7 @@
  * than the writes whatever they cost, and a writer pays in proportion to what it writes.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { costOfBytes, Pace, type Steps } from "../steps.ts";
 import { isLive } from "./index-entry.ts";
 import type { Versions } from "./versions.ts";

@@ -3,7 +3,7 @@
  * paging quadratic. The count at a past revision never changes, so nothing is ever invalidated.
  */
 
-import { compareBytes, equalBytes } from "@quorate/bytes";
+import { compareBytes, equalBytes } from "@quorate/foundation/bytes";
 import type { KeyRange } from "./key-range.ts";
 
 export type KnownCount = KeyRange & { readonly revision: number; readonly count: number };

@@ -2,7 +2,7 @@
  * Scans and counts ranges of the key index, merging each block with its part of the delta.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { nowhere, type Place } from "../blocks/directory.ts";
 import type { DeltaEntry } from "./index-delta.ts";
 import {

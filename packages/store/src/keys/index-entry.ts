@@ -7,7 +7,7 @@
  * ```
  */
 
-import { varintBytesMax, writeU64be, writeVarint } from "@quorate/bytes";
+import { varintBytesMax, writeU64be, writeVarint } from "@quorate/foundation/bytes";
 import { type Block, compareParts, copyBytes } from "../blocks/block.ts";
 import { ByteReader } from "../store-error.ts";
 import { records } from "./key-layout.ts";

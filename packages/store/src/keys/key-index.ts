@@ -7,7 +7,7 @@
  * opening a state rebuilds it from the version log.
  */
 
-import { compareBytes, noBytes } from "@quorate/bytes";
+import { compareBytes, noBytes } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { Block, BlockPacker, offsetBytes } from "../blocks/block.ts";
 import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";

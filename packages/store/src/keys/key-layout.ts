@@ -2,7 +2,15 @@
  * The layout of the tables in the backend's single ordered key space: generation, table, key.
  */
 
-import { encodeText, noBytes, partOf, prefixEnd, readU64be, Slab, writeU64be } from "@quorate/bytes";
+import {
+  encodeText,
+  noBytes,
+  partOf,
+  prefixEnd,
+  readU64be,
+  Slab,
+  writeU64be,
+} from "@quorate/foundation/bytes";
 import { StoreError } from "../store-error.ts";
 
 /** Memory for the keys and values that reads return. */

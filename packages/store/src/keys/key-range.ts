@@ -2,7 +2,7 @@
  * Key ranges, and their representation in requests.
  */
 
-import { compareBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, successorOf } from "@quorate/foundation/bytes";
 
 /** A range of user keys, `[low, high)`; null as `high` has no upper end. */
 export type KeyRange = { readonly low: Uint8Array; readonly high: Uint8Array | null };

@@ -2,7 +2,7 @@
  * The versioned key space: one writer, revisions, and what a revision changed.
  */
 
-import { crc32c, successorOf } from "@quorate/bytes";
+import { crc32c, successorOf } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { costOfBytes, type Pace, rowBytes, type Steps, writtenKeys } from "../steps.ts";

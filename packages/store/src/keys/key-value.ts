@@ -2,7 +2,7 @@
  * A version of a key, as clients see it.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 
 /** A version of a key (mvccpb.KeyValue). Its bytes may be views of shared memory: read only. */
 export type KeyValue = {

@@ -3,7 +3,7 @@
  * remaining time outside the log, and reads `leases()` when it is elected.
  */
 
-import { ByteWriter, joinBytes, noBytes, successorOf } from "@quorate/bytes";
+import { ByteWriter, joinBytes, noBytes, successorOf } from "@quorate/foundation/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import { checkedCursor } from "../backend/checked-records.ts";
 import {

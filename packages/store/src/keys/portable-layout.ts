@@ -10,7 +10,14 @@
  * ```
  */
 
-import { partOf, readU32be, varintLength, writeU32be, writeU64be, writeVarint } from "@quorate/bytes";
+import {
+  partOf,
+  readU32be,
+  varintLength,
+  writeU32be,
+  writeU64be,
+  writeVarint,
+} from "@quorate/foundation/bytes";
 import { ByteReader, StoreError } from "../store-error.ts";
 import { EventType } from "./change.ts";
 import { records, Table } from "./key-layout.ts";

@@ -3,7 +3,7 @@
  * missing, or has moved out of a scanned range. So their number is stored too, and all of them are verified when the state is opened.
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { BackendView, Change, Cursor } from "../backend/backend.ts";
 import { checkedCursor, contentsOf, damagedState, withChecksum } from "../backend/checked-records.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";

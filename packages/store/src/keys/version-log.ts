@@ -5,7 +5,7 @@
  * Versions that a state already had before its compacted revision when it was migrated come first, in any order.
  */
 
-import { noBytes, partOf } from "@quorate/bytes";
+import { noBytes, partOf } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { checksumBytes, damagedState } from "../backend/checked-records.ts";
 import { Block, BlockPacker, copyBytes, pageHeaderBytes } from "../blocks/block.ts";

@@ -3,7 +3,7 @@
  * `corrupt` if it meets a damaged record.
  */
 
-import { equalBytes, noBytes, successorOf } from "@quorate/bytes";
+import { equalBytes, noBytes, successorOf } from "@quorate/foundation/bytes";
 import {
   costOfBytes,
   finish,

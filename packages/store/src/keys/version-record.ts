@@ -14,7 +14,7 @@
  * than a given one. `skips[n]` is the key's latest earlier version with a level above `n`, for each `n` up to the version's own level.
  */
 
-import { noBytes, varintBytesMax, writeU64be, writeVarint } from "@quorate/bytes";
+import { noBytes, varintBytesMax, writeU64be, writeVarint } from "@quorate/foundation/bytes";
 import { type Block, copyBytes } from "../blocks/block.ts";
 import { ByteReader } from "../store-error.ts";
 import type { IndexEntry } from "./index-entry.ts";

@@ -6,7 +6,7 @@
  * ```
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { checksumBytes } from "../backend/checked-records.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";

@@ -3,7 +3,7 @@
  * at it. The list does not depend on how far physical compaction has come.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { IndexCursor } from "./index-cursor.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
 import type { VersionReader } from "./version-reader.ts";

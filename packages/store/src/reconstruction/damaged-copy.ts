@@ -2,7 +2,7 @@
  * A member's damaged state, opened for reading. It serves what it can prove, to its own member and to the peers alike.
  */
 
-import { compareBytes, crc32, equalBytes, joinBytes, noBytes, successorOf } from "@quorate/bytes";
+import { compareBytes, crc32, equalBytes, joinBytes, noBytes, successorOf } from "@quorate/foundation/bytes";
 import type { Backend, BackendView } from "../backend/backend.ts";
 import { checksumBytes, hasValidChecksum } from "../backend/checked-records.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";

@@ -3,7 +3,7 @@
  * version, and a new key may be absent.
  */
 
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { nowhere } from "../blocks/directory.ts";
 import type { BlockTables } from "../keys/block-tables.ts";

@@ -2,7 +2,7 @@
  * The version log of a damaged copy. It distinguishes a version that compaction has removed from one that may be lost.
  */
 
-import { readU32be } from "@quorate/bytes";
+import { readU32be } from "@quorate/foundation/bytes";
 import { hasValidChecksum } from "../backend/checked-records.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { Block } from "../blocks/block.ts";

@@ -7,7 +7,7 @@
  * ```
  */
 
-import { ByteWriter, noBytes } from "@quorate/bytes";
+import { ByteWriter, noBytes } from "@quorate/foundation/bytes";
 import { deletedKeyValue, type KeyValue } from "../keys/key-value.ts";
 import { decodeRecord, encodeRecord } from "../keys/portable-layout.ts";
 import { ByteReader, StoreError } from "../store-error.ts";

@@ -3,7 +3,7 @@
  * when their number is the stored one.
  */
 
-import { compareBytes, crc32, equalBytes, joinBytes, noBytes, readU32be } from "@quorate/bytes";
+import { compareBytes, crc32, equalBytes, joinBytes, noBytes, readU32be } from "@quorate/foundation/bytes";
 import { checksumBytes, hasValidChecksum } from "../backend/checked-records.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { IndexCursor } from "../keys/index-cursor.ts";

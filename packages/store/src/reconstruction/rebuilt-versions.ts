@@ -2,7 +2,7 @@
  * Rebuilds the version log and the key index. The README gives the reasons why the result is complete.
  */
 
-import { equalBytes, noBytes } from "@quorate/bytes";
+import { equalBytes, noBytes } from "@quorate/foundation/bytes";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { isLive } from "../keys/index-entry.ts";
 import type { KeyValue } from "../keys/key-value.ts";

@@ -2,7 +2,7 @@
  * The copies that a state is rebuilt from: the member's own and its peers', behind one interface.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import { decodeMeta, type Meta } from "../state/meta.ts";
 import { StoreError } from "../store-error.ts";
 import type { DamagedCopy } from "./damaged-copy.ts";

@@ -3,7 +3,7 @@
  * nothing.
  */
 
-import { crc32c, noBytes } from "@quorate/bytes";
+import { crc32c, noBytes } from "@quorate/foundation/bytes";
 import type { AuthState } from "../auth/auth-state.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { encodeCommand } from "../commands/command-codec.ts";

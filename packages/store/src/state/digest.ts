@@ -4,7 +4,14 @@
  * the backend.
  */
 
-import { ByteWriter, crc32c, noBytes, varintBytesMax, writeU64be, writeVarint } from "@quorate/bytes";
+import {
+  ByteWriter,
+  crc32c,
+  noBytes,
+  varintBytesMax,
+  writeU64be,
+  writeVarint,
+} from "@quorate/foundation/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import { IndexCursor } from "../keys/index-cursor.ts";
 import { Table } from "../keys/key-layout.ts";

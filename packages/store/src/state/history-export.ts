@@ -2,7 +2,7 @@
  * Exports a state for import into another store: versions in revision order, as `history-import.ts` expects them.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes } from "@quorate/foundation/bytes";
 import type { AuthRole, UserRecord } from "../auth/auth-state.ts";
 import { type Backend, type Change, changesOf } from "../backend/backend.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";

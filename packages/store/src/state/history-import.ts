@@ -3,7 +3,7 @@
  * leases, users and roles. The result is an ordinary state, identical to one that had applied the same history itself.
  */
 
-import { crc32c } from "@quorate/bytes";
+import { crc32c } from "@quorate/foundation/bytes";
 import { type AuthMeta, type AuthRole, AuthState, type UserRecord } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";

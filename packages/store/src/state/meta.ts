@@ -3,7 +3,7 @@
  * diverge.
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { AuthMeta } from "../auth/auth-state.ts";
 import { contentsOf, hasValidChecksum, withChecksum } from "../backend/checked-records.ts";
 import type { Alarm } from "../commands/outcome.ts";

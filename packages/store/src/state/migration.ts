@@ -6,7 +6,7 @@
  * at that revision; the changes since, in order; and the tables of leases, sidecars, users and roles.
  */
 
-import { ByteWriter, equalBytes, noBytes } from "@quorate/bytes";
+import { ByteWriter, equalBytes, noBytes } from "@quorate/foundation/bytes";
 import type { Backend } from "../backend/backend.ts";
 import { contentsOf, damagedState, withChecksum } from "../backend/checked-records.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";

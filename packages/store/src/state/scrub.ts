@@ -2,7 +2,7 @@
  * Verifies the checksums of all stored records, a few at a time. It pins nothing, so a slow scan keeps no space from being reused.
  */
 
-import { successorOf } from "@quorate/bytes";
+import { successorOf } from "@quorate/foundation/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { checkedCursor } from "../backend/checked-records.ts";
 

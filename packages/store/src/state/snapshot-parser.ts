@@ -13,7 +13,7 @@
  * use it. Format 2 is *native*: the records of state format 4 with their checksums, which need no conversion on either side.
  */
 
-import { compareBytes, crc32c, equalBytes, noBytes, readU32be } from "@quorate/bytes";
+import { compareBytes, crc32c, equalBytes, noBytes, readU32be } from "@quorate/foundation/bytes";
 import { Table } from "../keys/key-layout.ts";
 import { StoreError } from "../store-error.ts";
 import { decodePortableMeta } from "./meta.ts";

@@ -3,7 +3,14 @@
  * none, so that the reader can pause. Checksums are verified, so damage is never passed on: the sources throw `corrupt`.
  */
 
-import { ByteWriter, equalBytes, noBytes, varintBytesMax, varintLength, writeVarint } from "@quorate/bytes";
+import {
+  ByteWriter,
+  equalBytes,
+  noBytes,
+  varintBytesMax,
+  varintLength,
+  writeVarint,
+} from "@quorate/foundation/bytes";
 import type { BackendView, Cursor } from "../backend/backend.ts";
 import { verify, verifyOrder } from "../backend/checked-records.ts";
 import { EventType } from "../keys/change.ts";

@@ -2,8 +2,8 @@
  * Restores a snapshot into a free generation.
  */
 
-import { compareBytes } from "@quorate/bytes";
 import { toError } from "@quorate/foundation";
+import { compareBytes } from "@quorate/foundation/bytes";
 import { type Backend, type Change, changesOf } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { generationPointerKey } from "../keys/key-layout.ts";

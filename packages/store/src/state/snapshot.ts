@@ -2,7 +2,7 @@
  * Creates snapshots. `snapshot-parser.ts` defines their formats.
  */
 
-import { ByteWriter, crc32c } from "@quorate/bytes";
+import { ByteWriter, crc32c } from "@quorate/foundation/bytes";
 import type { Steps } from "../steps.ts";
 import type { Hasher } from "./sha256.ts";
 import { type SnapshotFormat, snapshotMagic } from "./snapshot-parser.ts";

@@ -3,7 +3,7 @@
  * bound of its subtree. Priorities are a hashed counter, so the shape is the same in every run.
  */
 
-import { compareBytes } from "@quorate/bytes";
+import { compareBytes } from "@quorate/foundation/bytes";
 import { higherEnd, type KeyRange } from "../keys/key-range.ts";
 
 type Node<T> = {

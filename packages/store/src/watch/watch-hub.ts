@@ -6,8 +6,8 @@
  * been listed as ready, and joins a group when its consumer has emptied its buffer and polls again.
  */
 
-import { noBytes } from "@quorate/bytes";
 import { bytesText, OverloadError } from "@quorate/foundation";
+import { noBytes } from "@quorate/foundation/bytes";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
 import { type AppliedChange, clockRevisionMin, isPassedOver } from "../keys/key-space.ts";

@@ -2,8 +2,8 @@
  * A member's endpoint on a {@link file://./memory-network.ts MemoryNetwork}.
  */
 
-import { ByteWriter } from "@quorate/bytes";
 import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { parseAddress } from "../address.ts";
 import { completeLimits, type TcpLimits } from "../limits.ts";

@@ -2,8 +2,8 @@
  * Sends one snapshot to one peer: opens it, offers it, streams it, and resumes after a broken connection.
  */
 
-import { varintBytesMax } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
+import { varintBytesMax } from "@quorate/foundation/bytes";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Connection } from "../connections/connection.ts";
 import { type DialOutcome, dial } from "../connections/dial.ts";

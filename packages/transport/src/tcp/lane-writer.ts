@@ -3,7 +3,7 @@
  * socket's backpressure.
  */
 
-import { ByteWriter } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import type { Message } from "@quorate/raft";
 import type { Connection } from "../connections/connection.ts";
 import type { QueueLimits, TcpLimits } from "../limits.ts";

@@ -2,7 +2,7 @@
  * Frame encoding and decoding, as pure functions over bytes. README.md shows the layout.
  */
 
-import { crc32 } from "@quorate/bytes";
+import { crc32 } from "@quorate/foundation/bytes";
 import { WireError } from "../transport-error.ts";
 import { Lane } from "./lane.ts";
 

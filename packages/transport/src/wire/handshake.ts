@@ -13,7 +13,7 @@
  * | CRC-32 | 4, of everything before |
  */
 
-import { ByteWriter, crc32 } from "@quorate/bytes";
+import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import type { NodeId } from "@quorate/raft";
 import { WireError } from "../transport-error.ts";
 import { ByteReader } from "./byte-reader.ts";

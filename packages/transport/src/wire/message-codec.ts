@@ -14,7 +14,7 @@
  * out, so a message has exactly one encoding and `decode` accepts nothing else.
  */
 
-import { type ByteWriter, varintBytesMax } from "@quorate/bytes";
+import { type ByteWriter, varintBytesMax } from "@quorate/foundation/bytes";
 import {
   type ConfState,
   type Entry,

@@ -2,7 +2,7 @@
  * The payloads of frames that do not carry Raft messages.
  */
 
-import { ByteWriter, lentBytesMin, noBytes, varintBytesMax } from "@quorate/bytes";
+import { ByteWriter, lentBytesMin, noBytes, varintBytesMax } from "@quorate/foundation/bytes";
 import type { Message } from "@quorate/raft";
 import { snapshotChecksumBytesMax, snapshotIdBytesMax } from "../transport.ts";
 import { corrupt } from "../transport-error.ts";

@@ -2,7 +2,7 @@
  * One replica's state of a shared machine: a checkpoint, and the batches after it. It does no I/O.
  */
 
-import { joinBytes } from "@quorate/bytes";
+import { joinBytes } from "@quorate/foundation/bytes";
 import {
   type AppliedBatch,
   applyBatch,

@@ -9,6 +9,7 @@
  */
 
 import type { Socket } from "node:net";
+import { setDeadline } from "@quorate/foundation";
 import {
   ByteReader,
   ByteWriter,
@@ -17,8 +18,7 @@ import {
   noBytes,
   readU32be,
   writeU32be,
-} from "@quorate/bytes";
-import { setDeadline } from "@quorate/foundation";
+} from "@quorate/foundation/bytes";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ClusterStatus } from "../protocol/cluster-status.ts";
 import type { CallRequest, CallResponse, ScheduleSample } from "../protocol/messages.ts";

@@ -8,10 +8,10 @@
  * a revision, which is a lock's fencing token, and fail together.
  */
 
-import { writeU32be } from "@quorate/bytes";
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
 import { decode, holdsService, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
 import { RisingMap } from "@quorate/foundation";
+import { writeU32be } from "@quorate/foundation/bytes";
 import {
   acknowledgedBytesMin,
   type CallRequest,

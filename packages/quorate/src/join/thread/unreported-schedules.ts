@@ -2,10 +2,10 @@
  * Judges from their records the schedules on which no process reports: those that nobody runs, and those of clients of `connect()`.
  */
 
-import { decodeText, encodeText } from "@quorate/bytes";
 import { unescapeName } from "@quorate/client/key-layout";
 import { isFailing } from "@quorate/client/schedule-rules";
 import { parseState, type ScheduleState, scheduleKeys } from "@quorate/client/schedule-state";
+import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import type { Server } from "@quorate/server";
 import { type RangeRequest, rangeRequest, systemPrincipal } from "@quorate/store";
 

@@ -7,7 +7,7 @@ import { crc32 as native } from "node:zlib";
 import { build } from "esbuild";
 
 const program = `
-  import { ByteReader, ByteWriter, crc32 } from "../src/index.ts";
+  import { ByteReader, ByteWriter, crc32 } from "../../src/bytes/index.ts";
   const bytes = new ByteWriter().varint(300).text("ü").raw(new Uint8Array(100_000).fill(7)).copy();
   const reader = new ByteReader((message) => new RangeError(message), bytes);
   globalThis.outcome = JSON.stringify([reader.varint(), reader.exactText(), reader.rest().length, crc32(bytes)]);

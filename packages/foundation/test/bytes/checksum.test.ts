@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 as native } from "node:zlib";
 import fc from "fast-check";
-import { crc32, crc32c, encodeText } from "../src/index.ts";
+import { crc32, crc32c, encodeText } from "../../src/bytes/index.ts";
 
 test("CRC-32 matches the standard check value", () => {
   assert.equal(crc32(encodeText("123456789")), 0xcbf43926);

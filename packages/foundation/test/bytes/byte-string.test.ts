@@ -12,7 +12,7 @@ import {
   Slab,
   startsWith,
   successorOf,
-} from "../src/index.ts";
+} from "../../src/bytes/index.ts";
 import { anyText } from "./any-text.ts";
 
 /** Short, and of few different bytes, so that they are often equal or prefixes. */

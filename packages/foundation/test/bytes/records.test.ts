@@ -10,7 +10,7 @@ import {
   putBefore,
   ByteReader as Reader,
   withHeadRoom,
-} from "../src/index.ts";
+} from "../../src/bytes/index.ts";
 import { anyText } from "./any-text.ts";
 
 class Corrupt extends Error {}

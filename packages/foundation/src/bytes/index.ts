@@ -1,8 +1,7 @@
 /**
- * The public interface of `@quorate/bytes`. See README.md.
+ * The public interface of `@quorate/foundation/bytes`. See README.md.
  */
 
-export { parseDurationMs } from "@quorate/foundation";
 export { ByteReader, type CorruptError } from "./byte-reader.ts";
 export {
   compareBytes,
