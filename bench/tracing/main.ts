@@ -11,7 +11,7 @@ import {
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
-import { tracingWith } from "@quorate/tracing";
+import { tracingWith } from "../../packages/daemon/src/tracing/tracing.ts";
 import { percentilesOf } from "../percentiles.ts";
 
 const modes = ["off", "sampled out", "all traced"] as const;

@@ -7,7 +7,6 @@ import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { type InitHandler, type LifeCycle, memberIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import type { Server, ServerSettings } from "@quorate/server";
-import type { OpenTracing } from "@quorate/tracing";
 import { startNodeServer } from "./assembly/node-server.ts";
 import { watchClock } from "./clock-check.ts";
 import type { Given } from "./config/assignment.ts";
@@ -25,6 +24,7 @@ import { hasData, prepareDirectories } from "./settings/data-directory.ts";
 import { readSettings, type ServeSettings } from "./settings/settings.ts";
 import { startFailure } from "./start-failure.ts";
 import { type Ending, type SupervisorDeps, supervise } from "./supervisor.ts";
+import type { OpenTracing } from "./tracing/tracing.ts";
 import { waitAtMost } from "./wait-at-most.ts";
 
 /** How often the service manager's start timeout is extended. */
@@ -305,7 +305,7 @@ const lastTracesMs = 2000;
 async function startTracing({ tracing }: ServeSettings, log: Log): Promise<OpenTracing | null> {
   if (tracing === null) return null;
   try {
-    const { openTracing } = await import("@quorate/tracing");
+    const { openTracing } = await import("./tracing/tracing.ts");
     return await openTracing(tracing, (trouble) => {
       if (trouble === null) log.write("tracing-restored", "traces are being exported again");
       else

@@ -4,9 +4,9 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { CallContext } from "@quorate/server";
 import { given } from "@quorate/testkit/fixtures/server/given";
-import { openTracing } from "@quorate/tracing";
 import { FlagValues } from "../src/config/flag-values.ts";
 import { readTracing } from "../src/settings/tracing-settings.ts";
+import { openTracing } from "../src/tracing/tracing.ts";
 
 function settingsOf(line: string, env: Record<string, string> = {}) {
   return readTracing(new FlagValues(given({ args: line }).assignments), env);

@@ -6,12 +6,12 @@ import { memoryBudgetBytesMin } from "@quorate/budget";
 import type { ConsulSettings } from "@quorate/consul";
 import { parseDurationMs } from "@quorate/foundation";
 import { checkNetworks, type InitialMember, type ServerSettings } from "@quorate/server";
-import type { TracingSettings } from "@quorate/tracing";
 import type { TimeServer } from "../clock-check.ts";
 import type { Assignment, Assignments, Given, Notice } from "../config/assignment.ts";
 import type { Environment } from "../config/environment.ts";
 import { checkChoices, checkWriting, describe, FlagValues, parseSwitch } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
+import type { TracingSettings } from "../tracing/tracing.ts";
 import { readArchive } from "./archive-settings.ts";
 import {
   type AuditTarget,

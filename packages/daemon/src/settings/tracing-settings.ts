@@ -2,8 +2,8 @@
  * Tracing settings, from etcd's flags and OpenTelemetry's variables. A flag overrides a variable.
  */
 
-import type { TracingSettings } from "@quorate/tracing";
 import type { FlagValues } from "../config/flag-values.ts";
+import type { TracingSettings } from "../tracing/tracing.ts";
 
 const million = 1_000_000;
 /** OpenTelemetry's samplers: the share of requests that they trace, and whether the caller's decision overrides it. */

@@ -10,7 +10,7 @@ import {
 import type { CallContext, Tracing } from "@quorate/server";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import { tracingWith } from "../src/index.ts";
+import { tracingWith } from "../../src/tracing/tracing.ts";
 
 const exporter = new InMemorySpanExporter();
 const cluster = new VirtualCluster();
