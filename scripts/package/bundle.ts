@@ -29,12 +29,10 @@ export const target = "node22";
 /** The module that identifies the build. In a checkout it exports null. */
 const buildModule = join(root, "packages/foundation/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
-const pageModules = new Map(
-  ["dashboard", "playground"].map((name) => [
-    join(root, `packages/${name}/src/built-page.ts`),
-    `./page-${name}.cjs`,
-  ]),
-);
+const pageModules = new Map([
+  [join(root, "packages/dashboard/src/built-page.ts"), "./page-dashboard.cjs"],
+  [join(root, "packages/sim/src/playground/built-page.ts"), "./page-playground.cjs"],
+]);
 
 /** All bundles share one file for each page. */
 const linkPages: Plugin = {

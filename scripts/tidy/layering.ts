@@ -57,8 +57,7 @@ const libraries = {
   operations: layer("storage registry store-member archive etcd-api server client doctor"),
   quorate: layer("storage transport machine member store store-member etcd-api rpc server daemon client"),
   testkit: layer("budget raft transport store member store-member archive client"),
-  sim: layer(`${serverStack} client discovery testkit`),
-  playground: layer("raft transport dashboard sim"),
+  sim: layer(`${serverStack} client discovery dashboard testkit`),
   "stack-sim": layer(
     `budget ${serverStack} archive dashboard daemon client discovery operations quorate testkit sim`,
   ),

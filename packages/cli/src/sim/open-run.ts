@@ -7,7 +7,6 @@ import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { errorMessage, shellWord } from "@quorate/foundation";
-import { playgroundWith } from "@quorate/playground";
 import {
   type Plan,
   runPlan,
@@ -16,6 +15,7 @@ import {
   scenarioOfFailure,
   writeScenario,
 } from "@quorate/sim";
+import { playgroundWith } from "@quorate/sim/playground";
 import { failure, usageError } from "../command-error.ts";
 import { writeText } from "../file-arguments.ts";
 import { loadExperiment, makeCampaignOptions } from "./experiment.ts";

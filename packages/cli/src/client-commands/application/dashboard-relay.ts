@@ -11,7 +11,7 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import { type PageName, portTokenFragment, portTokenHeader } from "@quorate/dashboard";
-import { pageOf } from "@quorate/playground";
+import { pageOf } from "@quorate/sim/playground";
 import { messageOf } from "../command-failure.ts";
 
 const pages = new Map<string, PageName>([

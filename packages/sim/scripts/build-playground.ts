@@ -4,7 +4,7 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readPage } from "../src/built-page.ts";
+import { readPage } from "../src/playground/built-page.ts";
 
 const folder = process.argv[2] ?? "dist-page";
 const page = await readPage();

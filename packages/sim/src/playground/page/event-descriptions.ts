@@ -3,7 +3,7 @@
  */
 
 import { type NodeId, type RaftEvent, Role } from "@quorate/raft";
-import { isSingleCall, type Observation } from "@quorate/sim";
+import { isSingleCall, type Observation } from "../../index.ts";
 
 const lifecycleTexts: Readonly<Record<string, string>> = {
   ...{

@@ -3,7 +3,7 @@
  * queue.
  */
 
-import type { Plan } from "@quorate/sim";
+import type { Plan } from "../../index.ts";
 import { countUntil, lastUntil } from "./recording.ts";
 import { Run, type UntimedFault } from "./run.ts";
 import { freePlan, type Tour } from "./tours.ts";

@@ -4,7 +4,7 @@
 
 import { type Child, draw, h, type View } from "@quorate/dashboard/dom";
 import { errorMessage } from "@quorate/foundation";
-import { checkerTitles, describeVerdict, swarmPlan } from "@quorate/sim";
+import { checkerTitles, describeVerdict, swarmPlan } from "../../index.ts";
 import { button, memberControls, timeControls } from "./controls.ts";
 import { firstScenario, readLink, scenarioBytesMax } from "./link.ts";
 import { legend, logs, stage } from "./pictures.ts";

@@ -1,5 +1,5 @@
 /**
- * The interface of `@quorate/playground`: the page as a file.
+ * The interface of `@quorate/sim/playground`: the page as a file.
  */
 
 export { pageOf, playgroundPage, playgroundWith } from "./page-file.ts";

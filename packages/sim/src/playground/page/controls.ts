@@ -3,7 +3,7 @@
  */
 
 import { type Attributes, h, type View, valueOf } from "@quorate/dashboard/dom";
-import type { Fault } from "@quorate/sim";
+import type { Fault } from "../../index.ts";
 import { describeCuts, faultLabel } from "./event-descriptions.ts";
 import { aheadUs, horizonUs, timeLine } from "./pictures.ts";
 import type { Player } from "./player.ts";

@@ -5,11 +5,11 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { dashboardPage } from "@quorate/dashboard";
 import { allCheckers, runPlan } from "@quorate/sim";
-import { pageOf, playgroundPage, playgroundWith } from "../src/index.ts";
-import { describeCuts } from "../src/page/event-descriptions.ts";
-import { Player } from "../src/page/player.ts";
-import { call, named, Run } from "../src/page/run.ts";
-import { freePlan, tours } from "../src/page/tours.ts";
+import { pageOf, playgroundPage, playgroundWith } from "../src/playground/index.ts";
+import { describeCuts } from "../src/playground/page/event-descriptions.ts";
+import { Player } from "../src/playground/page/player.ts";
+import { call, named, Run } from "../src/playground/page/run.ts";
+import { freePlan, tours } from "../src/playground/page/tours.ts";
 
 const stories: Record<string, RegExp> = {
   election: /(\w) becomes the leader in term 2.*\1 is killed.*becomes the leader in term 3/,

@@ -3,7 +3,7 @@
  * seed and all user actions (JSON, deflated, base64url), `t` the time in microseconds, `h` the hash of the run up to then.
  */
 
-import { type Plan, parseScenarios, type Scenario } from "@quorate/sim";
+import { type Plan, parseScenarios, type Scenario } from "../../index.ts";
 
 /** The contents of a link. */
 export type Shared = {

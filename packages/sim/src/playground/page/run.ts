@@ -11,7 +11,7 @@ import {
   type RunVerdict,
   type Selector,
   Simulation,
-} from "@quorate/sim";
+} from "../../index.ts";
 import { Recording } from "./recording.ts";
 
 /** A fault that has no time yet. */

@@ -2,7 +2,7 @@
  * Guided tours of classic failures: a plan and timed captions. Each has a section of docs/what-happens-when.md under its title.
  */
 
-import type { Plan, Selector } from "@quorate/sim";
+import type { Plan, Selector } from "../../index.ts";
 import { call, named, type UntimedFault } from "./run.ts";
 
 export type Tour = {

@@ -4,8 +4,8 @@
  */
 
 import { MessageType, type NodeId, roleName } from "@quorate/raft";
-import type { Machine, Observation, Simulation } from "@quorate/sim";
 import { decodeMessage, type Envelope } from "@quorate/transport";
+import type { Machine, Observation, Simulation } from "../../index.ts";
 import { describeEvent, describeFault } from "./event-descriptions.ts";
 
 type Timed = { readonly atUs: number };

@@ -5,7 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { buildPage, type SourceChange } from "@quorate/dashboard/build-page";
 
-const guide = new URL("../../../docs/what-happens-when.md", import.meta.url);
+const guide = new URL("../../../../docs/what-happens-when.md", import.meta.url);
 
 /** The whole page, as HTML. */
 export async function readPage(change?: SourceChange): Promise<string> {
