@@ -8,7 +8,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, createClient } from "@quorate/client";
-import { Namespaces, orNull } from "@quorate/lab";
+import { Namespaces, orNull } from "@quorate/stack-sim/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { type Issued, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { Product } from "./products.ts";

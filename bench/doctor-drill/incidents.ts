@@ -17,7 +17,7 @@ import {
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { beginDiskFault, findFaketime, orNull, WallClock } from "@quorate/lab";
+import { beginDiskFault, findFaketime, orNull, WallClock } from "@quorate/stack-sim/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { type DrillCluster, type DrillMember, required } from "./cluster.ts";

@@ -61,7 +61,6 @@ const libraries = {
   "stack-sim": layer(
     `budget ${serverStack} archive dashboard daemon client discovery operations quorate testkit sim`,
   ),
-  lab: layer("raft transport store-member client testkit sim stack-sim"),
 };
 
 /** The rules of every package. tidy rejects a package that is not listed. */

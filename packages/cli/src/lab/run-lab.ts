@@ -7,15 +7,6 @@ import { join } from "node:path";
 import { ClientError } from "@quorate/client";
 import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import {
-  checkRunnable,
-  LabError,
-  type LiveRun,
-  type LocalTarget,
-  remarksOn,
-  runLive,
-  type Target,
-} from "@quorate/lab";
-import {
   exitCodes,
   makeExperiment,
   type RunRecord,
@@ -23,6 +14,15 @@ import {
   type Scenario,
   summarize,
 } from "@quorate/sim";
+import {
+  checkRunnable,
+  LabError,
+  type LiveRun,
+  type LocalTarget,
+  remarksOn,
+  runLive,
+  type Target,
+} from "@quorate/stack-sim/lab";
 import { failure, usageError } from "../command-error.ts";
 import { childMemberEnvironment } from "../serve/node-settings.ts";
 import { worse } from "../sim/campaign-tally.ts";

@@ -6,10 +6,16 @@ import { randomInt } from "node:crypto";
 import { rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { formatDuration } from "@quorate/foundation";
-import { LabError } from "@quorate/lab";
-import { runSoak, type SoakPlan, type SoakProgress, type SoakResult, soakPlan } from "@quorate/lab/soak";
 import { describeVerdict, exitCodes } from "@quorate/sim";
 import { stackInvariants } from "@quorate/stack-sim";
+import { LabError } from "@quorate/stack-sim/lab";
+import {
+  runSoak,
+  type SoakPlan,
+  type SoakProgress,
+  type SoakResult,
+  soakPlan,
+} from "@quorate/stack-sim/soak";
 import { failure, usageError } from "../command-error.ts";
 import { childMemberEnvironment } from "../serve/node-settings.ts";
 import { Interruption, print } from "../sim/sim-session.ts";

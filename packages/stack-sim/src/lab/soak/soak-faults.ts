@@ -5,9 +5,9 @@
 import { createClient } from "@quorate/client";
 import { pause } from "@quorate/foundation";
 import type { LinkFault, RandomStream } from "@quorate/sim";
-import { type Features, users } from "@quorate/stack-sim";
 import type { SupervisedProcess } from "@quorate/testkit";
 import type { ProcessMachine, ProcessTestbed } from "@quorate/testkit/process-testbed";
+import { type Features, users } from "../../index.ts";
 import { orNull } from "../members/live-member.ts";
 import type { FaultyLinks } from "../network/faulty-links.ts";
 import type { LinkDirection } from "../network/peer-network.ts";

@@ -1,5 +1,5 @@
 /**
- * The public interface of `@quorate/lab`. See README.md.
+ * The public interface of `@quorate/stack-sim/lab`. See README.md.
  */
 
 export { beginDiskFault } from "./faults/disk.ts";

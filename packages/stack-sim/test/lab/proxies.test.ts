@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { RandomStreams } from "@quorate/sim";
-import { Proxies } from "../src/network/proxies.ts";
+import { Proxies } from "../../src/lab/network/proxies.ts";
 
 const nothing = {
   ...{ isCut: false, isClogged: false, delayUs: 0, jitterUs: 0, bytesPerSecond: 0 },

@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { memberName, RandomStreams, type RunVerdict } from "@quorate/sim";
-import { allWorkloads, ClusterRun, type Features, stackPlan, type Workload } from "@quorate/stack-sim";
 import { ProcessTestbed } from "@quorate/testkit/process-testbed";
+import { allWorkloads, ClusterRun, type Features, stackPlan, type Workload } from "../../index.ts";
 import { LabError } from "../lab-error.ts";
 import { FaultyLinks } from "../network/faulty-links.ts";
 import { writeCertificates } from "./certificates.ts";

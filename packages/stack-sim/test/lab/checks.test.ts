@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeHistory } from "../src/clients/checks.ts";
+import { judgeHistory } from "../../src/lab/clients/checks.ts";
 
 const write = (key: string, value: number, calledAt: number) =>
   ({

@@ -5,7 +5,7 @@
 import { appendFileSync } from "node:fs";
 import { errorStack } from "@quorate/foundation";
 import type { RunVerdict } from "@quorate/sim";
-import type { Recorder } from "@quorate/stack-sim";
+import type { Recorder } from "../../index.ts";
 
 /** What has happened so far. */
 export type SoakCounts = {
