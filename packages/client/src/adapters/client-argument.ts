@@ -2,7 +2,7 @@
  * Recognises the client that an adapter is given.
  */
 
-import { type Client, ClientError } from "@quorate/client";
+import { type Client, ClientError } from "../index.ts";
 
 /** Does not use `instanceof`, because `quorate` and `quorate-client` each have their own class. */
 export function isClient(value: unknown): value is Client {

@@ -4,6 +4,7 @@
 
 import { type DynamicModule, type FactoryProvider, Logger, type ModuleMetadata } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
+import { checkFunction, checkText } from "../arguments.ts";
 import {
   Client,
   ClientError,
@@ -14,8 +15,7 @@ import {
   type ScheduleTime,
   type SingletonOptions,
   type SingletonTask,
-} from "@quorate/client";
-import { checkFunction, checkText } from "@quorate/client/arguments";
+} from "../index.ts";
 import { isClient } from "./client-argument.ts";
 
 /** Options of `QuorateModule.forRootAsync`. */

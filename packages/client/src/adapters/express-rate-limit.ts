@@ -6,9 +6,9 @@
  */
 
 import { createHash } from "node:crypto";
-import { type Client, ClientError, type RateLimiter } from "@quorate/client";
-import { checkInteger, checkText } from "@quorate/client/arguments";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { checkInteger, checkText } from "../arguments.ts";
+import { type Client, ClientError, type RateLimiter } from "../index.ts";
 import { checkClient } from "./client-argument.ts";
 
 /** Options of `QuorateStore`. */

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Client, ClientError } from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { schedule } from "node-cron";
-import { createRunCoordinator } from "../src/node-cron.ts";
+import { createRunCoordinator } from "../../src/adapters/node-cron.ts";
 import { startTestServer } from "./test-server.ts";
 
 const logger = { info() {}, warn() {}, debug() {}, error() {} };

@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import type { Client, ClientError } from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { type Options, rateLimit } from "express-rate-limit";
-import { QuorateStore, type QuorateStoreOptions } from "../src/express-rate-limit.ts";
+import { QuorateStore, type QuorateStoreOptions } from "../../src/adapters/express-rate-limit.ts";
 import { startTestServer } from "./test-server.ts";
 
 /** Express has no type declarations of its own. */

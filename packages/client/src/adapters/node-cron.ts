@@ -6,10 +6,10 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { type Client, ClientError, compare, op } from "@quorate/client";
-import { checkInteger, checkText } from "@quorate/client/arguments";
-import { explain } from "@quorate/client/coordination-errors";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { checkInteger, checkText } from "../arguments.ts";
+import { explain } from "../coordination/errors.ts";
+import { type Client, ClientError, compare, op } from "../index.ts";
 import { checkClient } from "./client-argument.ts";
 
 /** Options of `createRunCoordinator`. */

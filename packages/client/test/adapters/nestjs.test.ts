@@ -9,7 +9,7 @@ import { type INestApplicationContext, Injectable, Module, type ModuleMetadata, 
 import { NestFactory } from "@nestjs/core";
 import { Client, type ClientOptions, type Hold, type JobContext } from "@quorate/client";
 import { until } from "@quorate/testkit";
-import { QuorateModule, Scheduled, Singleton } from "../src/nestjs.ts";
+import { QuorateModule, Scheduled, Singleton } from "../../src/adapters/nestjs.ts";
 import { startTestServer } from "./test-server.ts";
 
 function decorate(type: { readonly prototype: object }, method: string, decorator: MethodDecorator): void {
