@@ -1,5 +1,5 @@
 /**
- * Classifies the texts of connection errors, as Go, Node and Quorate's transport write them.
+ * Classifies the texts and hosts of connection errors, as Go, Node and Quorate's transport write them.
  */
 
 /** Why a connection failed. `closed`: it existed and the other side ended it. */
@@ -30,4 +30,9 @@ const patterns: readonly (readonly [ConnectionError, RegExp])[] = [
 /** Classifies an error text. */
 export function connectionErrorOf(text: string): ConnectionError {
   return patterns.find(([, pattern]) => pattern.test(text))?.[0] ?? "other";
+}
+
+/** `isLoopback` for code that also runs in a browser. It knows only the usual spellings, so use it only for messages. */
+export function looksLikeLoopback(host: string): boolean {
+  return /^(?:localhost|(?:::ffff:)?127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}|::1)$/i.test(host);
 }

@@ -13,7 +13,7 @@ export {
   timerMsMax,
   type WallClock,
 } from "./clock.ts";
-export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
+export { type ConnectionError, connectionErrorOf, looksLikeLoopback } from "./connection-error.ts";
 export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison } from "./hash-comparison.ts";

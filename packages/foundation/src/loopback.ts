@@ -25,8 +25,3 @@ export function isLoopback(host: string): boolean {
 export function isLoopbackAddress(address: string): boolean {
   return isLoopback(address.replace(/^(\[.*\]|[^:]*):\d{1,5}$/, "$1"));
 }
-
-/** {@link isLoopback} for code that also runs in a browser. It knows only the usual spellings, so use it only for messages. */
-export function looksLikeLoopback(host: string): boolean {
-  return /^(?:localhost|(?:::ffff:)?127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}|::1)$/i.test(host);
-}

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isLoopback, isLoopbackAddress, looksLikeLoopback } from "../src/loopback.ts";
+import { looksLikeLoopback } from "../src/connection-error.ts";
+import { isLoopback, isLoopbackAddress } from "../src/loopback.ts";
 
 const table: readonly (readonly [kind: string, counts: boolean, hosts: readonly string[]])[] = [
   ["the name localhost", true, ["localhost", "LOCALHOST"]],

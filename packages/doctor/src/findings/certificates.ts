@@ -3,7 +3,7 @@
  * can be at fault, and a listener knows the other party only by its address, so the rule combines the reports of both.
  */
 
-import { looksLikeLoopback } from "@quorate/foundation/loopback";
+import { looksLikeLoopback } from "@quorate/foundation";
 import type { LogEvent } from "../event.ts";
 import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf } from "../finding.ts";
 import type { History } from "../history/history.ts";

@@ -3,8 +3,7 @@
  * in the README.
  */
 
-import { pause } from "@quorate/foundation";
-import { looksLikeLoopback } from "@quorate/foundation/loopback";
+import { looksLikeLoopback, pause } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";

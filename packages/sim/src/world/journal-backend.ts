@@ -50,7 +50,7 @@ export class JournalBackend implements OpenBackend {
   private readonly pages = new PageUse();
   readonly peek = this.tables.peek.bind(this.tables);
   /** Scratch files stay in memory, and take no room on the disk. */
-  readonly openScratch = this.tables.openScratch.bind(this.tables);
+  readonly openScratch: OpenBackend["openScratch"] = this.tables.openScratch.bind(this.tables);
   readonly spareBytes = this.tables.spareBytes.bind(this.tables);
   private file: DiskFile;
   private journalBytes = 0;
