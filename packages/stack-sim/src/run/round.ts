@@ -53,6 +53,8 @@ export type RunContext = {
   readonly phase?: number;
   /** See {@link Round.isCombined}. */
   readonly isCombined?: boolean;
+  /** See {@link Round.injectsNoSpace}. */
+  readonly injectsNoSpace?: boolean;
   /** See {@link Round.remember}. */
   readonly memory: Map<string, unknown>;
 };
@@ -150,6 +152,11 @@ export class Round {
   /** Whether any operators may share the run. Each then does one task, and must expect that another has replaced the cluster. */
   get isCombined(): boolean {
     return this.context.isCombined === true;
+  }
+
+  /** Whether a fault of the run makes writes fail with ENOSPC, whatever room their volume has. */
+  get injectsNoSpace(): boolean {
+    return this.context.injectsNoSpace === true;
   }
 
   /** The number of tasks that an operator does even if the active phase is over. */

@@ -112,6 +112,7 @@ export class StackSimulation {
       streams: world.streams,
       memory: new Map(),
       isCombined: plan.workload.parameters["combined"] === true,
+      injectsNoSpace: plan.faults.some((fault) => fault.kind === "io-fault" && fault.errno === "ENOSPC"),
       phase: pickInRotation(plan.seed, runKinds).phase,
     };
     const workloads = workloadsOf(plan);

@@ -14,7 +14,7 @@ export const volumeInvariants = {
   XF3: "while the reserve lasts, reads, renewals, releases and deletes work",
   XF4: "full volumes of a minority do not stop the other members",
   XF5: "writes resume without an operator when there is room again",
-  XF6: "with compaction on quota, a load that rewrites a few keys is never rejected",
+  XF6: "with compaction on quota, a load that rewrites a few keys is never rejected, unless a fault reports ENOSPC",
   XF7: "a load that outgrows the volumes is rejected as no-space",
 };
 
@@ -74,7 +74,7 @@ export class VolumeUser {
       while (leftBytes > 0) {
         const machine = this.anyMachine();
         const outcome = await this.put(`rewritten/${writer}`, valueBytes, machine);
-        if (isNoSpace(outcome))
+        if (isNoSpace(outcome) && !round.injectsNoSpace)
           return round.fail("XF6", `${machine.name} rejects a put after ${totalBytes - leftBytes} bytes`);
         if (outcome.kind === "ok") leftBytes -= valueBytes;
         else await round.sleep(200);
