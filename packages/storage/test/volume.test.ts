@@ -142,3 +142,14 @@ test("a log that is opened on a full volume keeps its spare, whatever that holds
   const again = (await place.open()) ?? assert.fail();
   assert.deepEqual([again.storage.lastIndex(), again.warnings], [3, []]);
 });
+
+test("a log that is empty or fully compacted counts no bytes from an index before its start", async () => {
+  const { log, append, compact } = await openLog(64 * mebibyte);
+  assert.equal(log.bytesFrom(0), 0);
+  await append(kibibyte);
+  await append(kibibyte);
+  assert.ok(log.bytesFrom(1) > 2 * kibibyte);
+  await compact();
+  assert.equal(log.bytesFrom(1), 0);
+  await log.close();
+});

@@ -75,8 +75,9 @@ export class LogIndex {
 
   /** Bytes of log from the entry at `index` to the end, given the size of the segments in `[from, to)`; compacted entries do not count. */
   bytesFrom(index: number, bytesOf: (from: number, to: number) => number): number {
-    if (index > this.lastIndex) return 0;
-    const first = this.slot(Math.max(index, this.firstIndex));
+    const firstIndex = Math.max(index, this.firstIndex);
+    if (firstIndex > this.lastIndex) return 0;
+    const first = this.slot(firstIndex);
     const last = this.slot(this.lastIndex);
     const segmentBytes = bytesOf(this.segmentIds[first] as number, this.segmentIds[last] as number);
     return segmentBytes + this.recordEnd(last) - (this.offsets[first] as number);
