@@ -94,14 +94,9 @@ export function* writeInParts<T extends object>(
 }
 
 /**
- * Splits a message into messages whose encodings, joined, equal its own. Each has one field. Only its own lists are split, into parts of
- * at most 256 items or about 256 KiB of values. A long item is a part of its own.
+ * Splits a field into messages whose encodings, joined, equal its own. A list is split into parts of at most 256 items or about 256 KiB of
+ * values. A long item is a part of its own, and is also given as `long`.
  */
-export function* splitMessage<T extends object>(type: MessageType<T>, message: T): Generator<T, void, void> {
-  for (const field of type.fields) for (const { part } of splitField(type, field, message)) yield part;
-}
-
-/** `long` is the only item of `part`, if that is long itself. */
 function* splitField<T extends object>(
   type: MessageType<T>,
   field: Field,

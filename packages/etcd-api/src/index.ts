@@ -210,7 +210,6 @@ export {
   fromJsonTextInParts,
   isLong,
   sizeInParts,
-  splitMessage,
   toJsonPieces,
   toJsonTextInParts,
   toPieces,

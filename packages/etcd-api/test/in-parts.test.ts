@@ -14,7 +14,6 @@ import {
   RangeResponse,
   ResponseOp,
   sizeInParts,
-  splitMessage,
   TxnRequest,
   TxnResponse,
   toJsonText,
@@ -43,8 +42,6 @@ test("incremental and one-shot encoding and JSON parsing agree for every message
     fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
         assert.deepEqual(encodeInParts(type, message), new Uint8Array(encode(type, message)));
-        const pieces = [...splitMessage(type, message)].map((piece) => encode(type, piece));
-        assert.ok(Buffer.concat(pieces).equals(encode(type, message)));
         const text = toJsonText(type, message);
         assert.equal(finish(toJsonTextInParts(type, message)).result, text);
         assert.deepEqual(finish(fromJsonTextInParts(type, text)).result, fromJsonText(type, text));

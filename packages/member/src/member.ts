@@ -690,11 +690,6 @@ export class Member<Result> {
     return this.deps.server.management.handover;
   }
 
-  /** The first step of {@link stop}: gives this member's vote to a standby, if there is one. Never rejects. @internal */
-  async handOverVote(): Promise<void> {
-    await this.handover?.complete();
-  }
-
   /** Whether a replica that acts as a client would be admitted as a member now. @internal */
   hasRoom(): boolean {
     return this.deps.server.management.hasRoom();

@@ -79,5 +79,5 @@ export {
   type Snapshot,
   type SnapshotMetadata,
 } from "./snapshot.ts";
-export { emptyHardState, equalHardStates, type HardState, Role, roleName, type SoftState } from "./state.ts";
+export { emptyHardState, type HardState, Role, roleName, type SoftState } from "./state.ts";
 export type { Storage, StorageFault } from "./storage.ts";

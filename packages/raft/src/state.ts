@@ -26,8 +26,3 @@ export type SoftState = { readonly lead: NodeId; readonly role: Role };
 
 /** The hard state of a member that never ran. */
 export const emptyHardState: HardState = Object.freeze({ term: 0, vote: none, commit: 0 });
-
-/** Whether two hard states are equal. */
-export function equalHardStates(one: HardState, other: HardState): boolean {
-  return one.term === other.term && one.vote === other.vote && one.commit === other.commit;
-}

@@ -5,6 +5,7 @@
  * `MemoryStorage`; of what was written without being synced, a crash keeps nothing (see {@link Member.crash}).
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { randomStream } from "@quorate/testkit/random";
 import {
   appendThread,
@@ -15,7 +16,6 @@ import {
   type Entry,
   EntryType,
   emptyHardState,
-  equalHardStates,
   type HardState,
   isLocalTarget,
   MemoryStorage,
@@ -191,7 +191,7 @@ export class Member {
     if (work === undefined) return [];
     const { term, vote, commit, entries, snapshot } = work;
     const state = { term, vote, commit };
-    this.store(equalHardStates(state, emptyHardState) ? null : state, entries, snapshot, true);
+    this.store(isDeepStrictEqual(state, emptyHardState) ? null : state, entries, snapshot, true);
     return this.respond(work);
   }
 

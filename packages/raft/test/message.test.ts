@@ -4,7 +4,6 @@ import {
   appendThread,
   applyThread,
   equalConfStates,
-  equalHardStates,
   isLocalMessage,
   isLocalTarget,
   isResponseMessage,
@@ -53,17 +52,9 @@ describe("messages", () => {
   });
 });
 
-describe("roles, hard states and configurations", () => {
+describe("roles and configurations", () => {
   test("roles have names", () => {
     assert.deepEqual(Object.values(Role).map(roleName), ["follower", "pre-candidate", "candidate", "leader"]);
-  });
-
-  test("hard states are equal field by field", () => {
-    const state = { term: 1, vote: 2, commit: 3 };
-    assert.equal(equalHardStates(state, { ...state }), true);
-    for (const other of [{ term: 2 }, { vote: 3 }, { commit: 4 }]) {
-      assert.equal(equalHardStates(state, { ...state, ...other }), false);
-    }
   });
 
   test("configuration equality ignores order but not roles", () => {

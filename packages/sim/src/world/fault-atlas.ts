@@ -50,10 +50,6 @@ export class FaultAtlas {
     return this.lacking.has(node);
   }
 
-  get chargedNodes(): ReadonlySet<NodeId> {
-    return this.charged;
-  }
-
   /** Charges a member with damage; false: the cluster could not bear it. */
   charge(node: NodeId): boolean {
     if (!this.canCharge(node)) return false;

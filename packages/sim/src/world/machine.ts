@@ -208,11 +208,6 @@ export class Machine {
     return this.process?.view ?? null;
   }
 
-  /** Whether faults keep it down. */
-  get isHeldDown(): boolean {
-    return this.holds > 0;
-  }
-
   see(seen: Seen): void {
     this.world.witness.see(this.id, seen);
   }
