@@ -27,13 +27,14 @@ function imports(name: string): string[] {
   );
 }
 
-test("the store imports only foundation, and lmdb only in the LMDB files", () => {
+test("the store imports only foundation, its hash function, and lmdb in the LMDB files", () => {
   for (const name of sources.keys()) {
     const outside = imports(name).filter((target) => !sources.has(target));
     const allowed = new Set([
       "@quorate/foundation/bytes",
       "@quorate/foundation",
       ...(isLmdb(name) ? ["lmdb"] : []),
+      ...(name === "state/sha256.ts" ? ["@noble/hashes/sha2.js"] : []),
     ]);
     assert.deepEqual(
       outside.filter((target) => !allowed.has(target)),
