@@ -2,9 +2,9 @@
  * Tables that compare several systems under the same loads.
  */
 
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "@quorate/foundation";
+import { cpuUs as cpuUsOf } from "../etcd/cpu-time.ts";
 import type { LoadResult } from "./loads.ts";
 import type { Backend } from "./replica.ts";
 import { ReplicaGroup, type ReplicaProcess, startReplica } from "./replica-group.ts";
@@ -37,10 +37,7 @@ export type Side = {
 };
 
 export function cpuUs({ processes }: Side): number {
-  return processes.reduce((sum, child) => {
-    const fields = readFileSync(`/proc/${child.pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
-    return sum + (Number(fields[11]) + Number(fields[12])) * 10_000;
-  }, 0);
+  return cpuUsOf({ machines: processes });
 }
 
 /** Three `join()` replicas, of which a Raft follower calls. */

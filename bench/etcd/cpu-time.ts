@@ -4,13 +4,21 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 
 const tickUs = 10_000;
 
-function ofMembers({ machines }: ProcessTestbed, read: (folder: string) => number): number[] {
-  return machines.map(({ name, pid, lastExit }) => {
-    if (pid === null) throw new Error(`${name} is not running: ${lastExit}`);
+/** A testbed, or any other processes. */
+type Processes = {
+  readonly machines: readonly {
+    readonly pid: number | null;
+    readonly name?: string;
+    readonly lastExit?: unknown;
+  }[];
+};
+
+function ofMembers({ machines }: Processes, read: (folder: string) => number): number[] {
+  return machines.map(({ name = "a process", pid, lastExit = "it has exited" }) => {
+    if (pid === null) throw new Error(`${name} is not running: ${String(lastExit)}`);
     return read(`/proc/${pid}`);
   });
 }
@@ -18,7 +26,7 @@ function ofMembers({ machines }: ProcessTestbed, read: (folder: string) => numbe
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 /** The user and system time of all members, including threads and children that have exited, in steps of 10 ms. */
-export function cpuUs(cluster: ProcessTestbed): number {
+export function cpuUs(cluster: Processes): number {
   const ticks = ofMembers(cluster, (folder) => {
     const text = readFileSync(`${folder}/stat`, "utf8");
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
@@ -28,7 +36,7 @@ export function cpuUs(cluster: ProcessTestbed): number {
 }
 
 /** Exact, but without the threads that have exited. */
-function liveThreadsUs(cluster: ProcessTestbed): number {
+function liveThreadsUs(cluster: Processes): number {
   const readNs = (path: string): number => {
     try {
       return Number.parseInt(readFileSync(path, "utf8"), 10);
@@ -42,7 +50,7 @@ function liveThreadsUs(cluster: ProcessTestbed): number {
 }
 
 /** Returns a function that gives the members' CPU time since this call, in microseconds. */
-export function startCpuTimer(cluster: ProcessTestbed): () => number {
+export function startCpuTimer(cluster: Processes): () => number {
   const [coarseStartUs, exactStartUs] = [cpuUs(cluster), liveThreadsUs(cluster)];
   // User and system time are rounded separately.
   const roundingUsMax = 2 * tickUs * cluster.machines.length;
@@ -54,14 +62,14 @@ export function startCpuTimer(cluster: ProcessTestbed): () => number {
 }
 
 /** Each member's anonymous memory, which excludes mapped files. */
-export function anonymousMiB(cluster: ProcessTestbed): number[] {
+export function anonymousMiB(cluster: Processes): number[] {
   const readKiB = (folder: string): number =>
     Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`${folder}/status`, "utf8"))?.[1]);
   return ofMembers(cluster, readKiB).map((kiB) => kiB / 1024);
 }
 
 /** Waits until the members together use less than 15 % of a core, for half a minute at most. */
-export async function settle(cluster: ProcessTestbed): Promise<void> {
+export async function settle(cluster: Processes): Promise<void> {
   const stepMs = 250;
   for (let leftMs = 30_000; leftMs > 0; leftMs -= stepMs) {
     const elapsedUs = startCpuTimer(cluster);

@@ -4,6 +4,7 @@
 
 import type * as Quorate from "@quorate/quorate";
 import { serveCalls } from "../remote-process.ts";
+import { defineStock, fillStock, type Stock } from "./stock.ts";
 
 /** Where a process runs, among three. */
 export type Place = { readonly ports: readonly number[]; readonly port: number; readonly dataDir: string };
@@ -13,25 +14,9 @@ export type Calls = typeof calls;
 const built = new URL("../../dist/index.js", import.meta.url).href;
 const { defineMachine, join, startMember } = (await import(built)) as typeof Quorate;
 
-type Item = { name: string; count: number };
+const stock = defineStock(defineMachine);
 
-const stock = defineMachine({
-  initial: { items: new Map<number, Item>() },
-  commands: {
-    grow({ items }, count: number) {
-      for (let left = count; left > 0; left--)
-        items.set(items.size, { name: `item ${items.size}`, count: 0 });
-    },
-    add: ({ items }, { id, count }: { id: number; count: number }) =>
-      ((items.get(id) as Item).count += count),
-  },
-});
-
-let machine: {
-  propose(name: "grow", count: number): Promise<unknown>;
-  propose(name: "add", input: { id: number; count: number }): Promise<unknown>;
-  read<Value>(query: (state: { items: Map<number, Item> }) => Value): Promise<Value>;
-};
+let machine: Stock;
 let isLeader: () => boolean;
 let id = 0;
 
@@ -51,11 +36,7 @@ const calls = {
 
   isLeader: (): boolean => isLeader(),
 
-  /** Adds records until there are that many. */
-  async fill(records: number): Promise<void> {
-    for (let left = records - (await machine.read(({ items }) => items.size)); left > 0; left -= 1000)
-      await machine.propose("grow", Math.min(left, 1000));
-  },
+  fill: (records: number): Promise<void> => fillStock(machine, records),
 
   /** Resolves to the number of commands. Each caller awaits one before it proposes the next. */
   async load(records: number, callers: number, durationMs: number): Promise<number> {

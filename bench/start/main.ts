@@ -6,70 +6,32 @@
  * baseline. Requires `/proc`.
  */
 
-import { spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
-import { freePorts, Subprocess, scratch } from "@quorate/testkit";
+import { Subprocess, scratch } from "@quorate/testkit";
+import { cpuUs } from "../etcd/cpu-time.ts";
+import { installPackage, launcher, runNode, serve } from "./programs.ts";
 
-/** `/proc` counts in hundredths of a second. */
-const procTickSeconds = 0.01;
 const root = resolve(import.meta.dirname, "../..");
-const launcher = "packages/cli/bin/quorate.js";
 
 /** The launchers: of the checkout, and of what npm would install, if it has been built. */
 function findPrograms(directory: string): readonly { readonly name: string; readonly path: string }[] {
   const sources = { name: "sources", path: join(root, launcher) };
   if (!existsSync(join(root, "dist/main.js"))) return [sources];
-  const installed = join(directory, "installed");
-  mkdirSync(installed);
-  for (const part of ["dist", "package.json", "packages/cli/bin"])
-    cpSync(join(root, part), join(installed, part), { recursive: true });
-  symlinkSync(join(root, "node_modules"), join(installed, "node_modules"));
-  return [sources, { name: "package", path: join(installed, launcher) }];
+  return [sources, { name: "package", path: installPackage(root, join(directory, "installed")) }];
 }
 
-/** The CPU time in seconds of a Node process that exits by itself. */
-function commandSeconds(...args: readonly string[]): number {
-  const script = '"$@" >/dev/null || exit; times';
-  const { stdout, status } = spawnSync("sh", ["-c", script, "sh", process.execPath, ...args], {
-    encoding: "utf8",
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  if (status !== 0) throw new Error(`node ${args.join(" ")} exited with code ${status}`);
-  // The second line is of the shell's children: user and system time, as 0m0.123s.
-  const times = [...(stdout.split("\n")[1] ?? "").matchAll(/(\d+)m([\d.]+)s/g)];
-  return times.reduce((sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds), 0);
-}
-
-function usedSeconds(pid: number): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
-  return (Number(fields[11]) + Number(fields[12])) * procTickSeconds;
-}
+const commandSeconds = (...args: readonly string[]): number => runNode(...args).seconds;
 
 /** A single member's CPU time until it serves clients, and that of a put and a get against it. */
 async function memberMetrics(program: string, dataDir: string): Promise<Record<string, number>> {
-  const [clientPort, peerPort] = await freePorts(2);
-  const client = `http://127.0.0.1:${clientPort}`;
-  const peer = `http://127.0.0.1:${peerPort}`;
-  const flags = {
-    name: "a",
-    "data-dir": dataDir,
-    ...{ "listen-client-urls": client, "advertise-client-urls": client },
-    ...{ "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": `a=${peer}` },
-  };
-  const args = ["serve", ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
-  const child = new Subprocess([process.execPath, program, ...args]);
-  try {
-    await child.line(/ready to serve client requests/);
-    const start = usedSeconds(child.pid ?? 0);
-    const put = commandSeconds(program, "put", "--endpoints", client, "greeting", "hello");
-    const get = commandSeconds(program, "get", "--endpoints", client, "greeting");
-    return { "member, until it serves": start, put, get };
-  } finally {
-    await child.stop("SIGTERM");
-  }
+  await using member = await serve(program, dataDir);
+  const start = cpuUs({ machines: [member.child] }) / 1e6;
+  const put = commandSeconds(program, "put", "--endpoints", member.endpoint, "greeting", "hello");
+  const get = commandSeconds(program, "get", "--endpoints", member.endpoint, "greeting");
+  return { "member, until it serves": start, put, get };
 }
 
 /** Seconds until three new members have a leader. */
