@@ -16,13 +16,17 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     coordination: [
       "join(), singleton failover and locks",
-      "[--only join,start,failover,locks,schedules,cost] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
+      "[--only join,start,failover,locks,schedules,stored,cost,peers] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
     ],
     doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
     "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],
     etcd: ["Quorate beside etcd under the same loads", null],
     "etcd-api": ["the protobuf codecs beside protobufjs", ""],
     "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
+    features: [
+      "each feature through its public interface, beside another build and Redis",
+      "[--only REGEXP] [--against DIR] [--rounds N] [--scale FACTOR | --quick] [--no-redis]",
+    ],
     machine: [
       "a command on cluster.machine, beside startMember and PySyncObj",
       "[--python PATH] [--rounds N]",

@@ -10,7 +10,7 @@ import { percentilesOf } from "../percentiles.ts";
 /** The part of an express-rate-limit store that the loads use. */
 type Store = {
   init(options: { limit: number; windowMs: number }): unknown;
-  increment(key: string): Promise<unknown>;
+  increment(key: string): Promise<{ readonly totalHits: number }>;
 };
 
 /** The operations of Quorate or Redis. A lock is acquired and released. */
@@ -114,14 +114,14 @@ export async function quorateContender(client: Client, adapterUrl: string): Prom
   };
 }
 
-type Redis = { call(...words: string[]): Promise<unknown> };
+export type Redis = { call(...words: string[]): Promise<unknown>; duplicate(options: object): Redis };
 type Redlock = { lock(name: string, ttlMs: number): Promise<{ unlock(): Promise<unknown> }> };
 
 /** `load` loads the packages from their temporary folder. Locks use redlock on all servers, and rate limits the first. */
 export async function redisContender(
   load: (name: string) => unknown,
   ports: readonly number[],
-): Promise<Contender> {
+): Promise<Contender & { readonly redis: Redis }> {
   const { Redis } = load("ioredis") as { Redis: new (port: number, host: string) => Redis };
   const Redlock = load("redlock") as new (servers: Redis[]) => Redlock;
   const { RedisStore } = load("rate-limit-redis") as { RedisStore: new (options: object) => Store };
@@ -135,6 +135,7 @@ export async function redisContender(
     return held.unlock();
   };
   return {
+    redis,
     lock,
     semaphore: lock,
     createStore: (name) =>

@@ -7,13 +7,14 @@ import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort, Subprocess } from "@quorate/testkit";
 
-const packages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
+const basePackages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
 
 /** The flags of a server that syncs every write before it responds. */
 export const durableRedis = ["--appendonly", "yes", "--appendfsync", "always"];
 
-/** Installs the libraries into `folder`, and returns the versions of everything that is compared. */
-export function installRedisPackages(folder: string): string {
+/** Installs the libraries and the `further` ones into `folder`, and returns the versions of everything that is compared. */
+export function installRedisPackages(folder: string, further: readonly string[] = []): string {
+  const packages = [...basePackages, ...further];
   const flags = ["--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"];
   execFileSync("npm", ["install", "--silent", ...flags, ...packages], { cwd: folder, stdio: "inherit" });
   const versions = packages.map((specifier) => {

@@ -17,7 +17,7 @@ export class ReplicaGroup {
   }
 
   /** With a secret, as in production, so that the links between the members are encrypted. */
-  static async embedded(folder: string): Promise<ReplicaGroup> {
+  static async embedded(folder: string, build: { readonly checkout?: string } = {}): Promise<ReplicaGroup> {
     const ports = await freePorts(3);
     const peers = ports.map((port) => `127.0.0.1:${port}`);
     const shared = {
@@ -28,7 +28,7 @@ export class ReplicaGroup {
       secret: "the secret of this benchmark",
     };
     return ReplicaGroup.start(
-      ports.map((port) => ({ join: { ...shared, port, dataDir: join(folder, `${port}`) } })),
+      ports.map((port) => ({ ...build, join: { ...shared, port, dataDir: join(folder, `${port}`) } })),
     );
   }
 
