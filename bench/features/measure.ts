@@ -7,7 +7,7 @@ import { Agent, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { until } from "@quorate/testkit";
 import type { ReplicaProcess } from "../coordination/replica-group.ts";
-import { startCpuTimer } from "../etcd/cpu-time.ts";
+import { settle, startCpuTimer } from "../etcd/cpu-time.ts";
 import { callMany, itemOf, type Load, type Plan } from "./load.ts";
 import type { Sample, SystemName } from "./report.ts";
 
@@ -75,10 +75,11 @@ async function runTrial(
     one.call("prepareTrial", load.title, { ...sizes, name, replica, folder, port: ports[replica] as number }),
   );
   if (prepared.includes(false)) return null;
-  await sleep(settleMs);
+  const processes = { machines: [...replicas.map(({ process }) => process), ...servers] };
+  await settle(processes);
 
   const firstIndex = await logIndex();
-  const elapsedUs = startCpuTimer({ machines: [...replicas.map(({ process }) => process), ...servers] });
+  const elapsedUs = startCpuTimer(processes);
   const statuses = load.servesHttp ? await sendRequests(ports, load.callers, sizes) : null;
   const addedBytes = statuses === null ? Math.max(...(await onAll((one) => one.call("runTrial")))) : 0;
   const isComplete = async (): Promise<boolean> => {
