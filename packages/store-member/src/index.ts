@@ -6,6 +6,7 @@ export { ArchiveGate } from "./archive-gate.ts";
 export { assembleStoreMember, type StoreMemberSettings } from "./assemble.ts";
 export type { AuthListener, StoreCallOptions } from "./auth-calls.ts";
 export type { EncryptionSettings, EncryptionStatus } from "./encryption/value-encryption.ts";
+export { canEndTokens } from "./protocol-gates.ts";
 export {
   asServer,
   ConsistentNamespaces,
@@ -16,5 +17,4 @@ export {
 export { findRegistryBackup, registryBackupHead } from "./registry-backup.ts";
 export { StoreMember } from "./store-member.ts";
 export type { MeasuredWork, StoreStatus } from "./store-status.ts";
-export { canEndTokens } from "./token-end.ts";
 export type { OpenWatch } from "./watch-pump.ts";

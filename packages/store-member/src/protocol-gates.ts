@@ -1,11 +1,11 @@
 /**
- * When the command `token-end` may be proposed.
+ * When the commands that release 0.6.0 lacks may be proposed.
  */
 
 import type { Member } from "@quorate/member";
 import { tokenEndVersion } from "@quorate/transport";
 
-/** Whether every member is known to apply it. One of release 0.6.0 would skip it, and still accept the token. */
+/** Whether every member is known to apply `token-end`. One of release 0.6.0 would skip it, and still accept the token. */
 export function canEndTokens(member: Member<unknown>): boolean {
   return member
     .status()
