@@ -88,6 +88,7 @@ export const gatewayPaths: Readonly<Record<string, Readonly<Record<string, reado
     ListNamespaces: ["/v3/registry/list-namespaces"],
     SetNamespace: ["/v3/registry/set-namespace"],
   },
+  "quorate.counters.Counters": { Add: [] },
   "quorate.holds.Holds": { Renew: [], Release: [] },
   "quorate.archive.Archive": { Wait: ["/v3/archive/wait"] },
   "quorate.encryption.Encryption": {

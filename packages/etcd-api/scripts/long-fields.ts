@@ -14,6 +14,9 @@ import type { LongForm } from "../src/message-type.ts";
 export const longFields: Readonly<Record<string, Readonly<Record<string, LongForm>>>> = {
   "mvccpb.KeyValue": { create_revision: "exact", mod_revision: "exact", version: "exact", lease: "id" },
 
+  "quorate.counters.Addition": { amount: "exact" },
+  "quorate.counters.AdditionResult": { previous: "exact" },
+
   "quorate.holds.ReleaseHoldRequest": { ID: "id", create_revision: "clamped" },
 
   "quorate.archive.WaitForArchiveRequest": { revision: "clamped" },

@@ -61,6 +61,7 @@ export {
   MemberUpdateRequest,
   MemberUpdateResponse,
 } from "./gen/cluster.ts";
+export { type Addition, type AdditionResult, countersService } from "./gen/counters.ts";
 export {
   CompareRequest,
   CompareResponse,

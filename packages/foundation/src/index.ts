@@ -2,6 +2,7 @@
  * The public interface of `@quorate/foundation`. See README.md.
  */
 
+export { additionMagnitudeMax, additionsMax } from "./addition-limits.ts";
 export { type BackoffLimits, backoffMs } from "./backoff.ts";
 export { channelBindingHeader, channelBindingOf } from "./channel-binding.ts";
 export {

@@ -34,6 +34,7 @@ import type { MemberOutcome } from "./life-cycle/outcome.ts";
 import { LogAccess } from "./log-access.ts";
 import type { DiskSpaceStatus, StateVolume } from "./loop/disk-space/disk-space.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
+import type { CommandResolver } from "./loop/proposals.ts";
 import type { MemberLimits } from "./options.ts";
 import type { DamageWatch } from "./repair/damage-watch.ts";
 import { decodeEnvelope } from "./replica/envelope.ts";
@@ -165,6 +166,11 @@ export class Member<Result> {
     const call = (): Promise<unknown> =>
       this.engine.proposals.submit({ kind: "command", payload: command }, options.timeoutMs, recipient);
     return untilAborted(this.fenced(call), options.signal) as Promise<Result>;
+  }
+
+  /** Lets `resolver` replace the commands that this member appends as the leader. @internal */
+  resolveCommands(resolver: CommandResolver): void {
+    this.engine.proposals.resolver = resolver;
   }
 
   /** The fence is checked again at the end, because the process may have been paused in between. */

@@ -93,6 +93,8 @@ test("budget: it is whole after calls of maps, counters, rate limits and machine
       ["Txn", (at) => limit.consume(`k${at}`)],
       ["Txn", () => machine.propose("add", "text")],
     ];
+    // A counter whose addition is denied tries a transaction.
+    replica.onNext("Add", deny);
     for (const [method, call] of calls) {
       replica.onNext(method, deny);
       await assert.rejects(call(0), { code: "permission-denied" });

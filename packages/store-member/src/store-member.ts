@@ -47,6 +47,7 @@ import { AuthCalls, type StoreCallOptions } from "./auth-calls.ts";
 import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
+import { CounterAdditions } from "./counter-additions.ts";
 import { followFullDeletion } from "./deletion-size.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
 import {
@@ -123,6 +124,8 @@ export class StoreMember {
   archiveGate: ArchiveGate | null = null;
   /** @internal */
   readonly start: StartRecorder;
+  /** @internal */
+  readonly counters: CounterAdditions;
   private readonly deps: StoreMemberDeps;
   private readonly maintenance: StoreMaintenance;
   private readonly longReads: LongReads;
@@ -200,6 +203,11 @@ export class StoreMember {
       },
       requestTimeoutMs,
     );
+    this.counters = new CounterAdditions({
+      ...{ member, store, clock },
+      isSecret: (key) => this.encryption.covers(key),
+      execute: (command, options) => this.execute(command, options),
+    });
     this.check = new CorruptionCheck({
       member,
       store,

@@ -3,6 +3,7 @@
  */
 
 export { compareBytes, crc32c, prefixEnd, successorOf } from "@quorate/foundation/bytes";
+export { type AdditionOutcome, AdditionResolver, additionOutcome } from "./addition-resolver.ts";
 export { type AuthRole, rootName } from "./auth/auth-state.ts";
 export type { AuthorizedRequest, AuthStatus, AuthUser, AuthView } from "./auth/authorizer.ts";
 export type { Backend, BackendSizes, BackendView, Changes, Cursor, PinnedView } from "./backend/backend.ts";

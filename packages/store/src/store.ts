@@ -170,6 +170,8 @@ const waitingBytesMin = 256 * 1024;
 export class Store {
   /** Called in apply with each transaction that has changed keys, before its watches. It must change nothing. @internal */
   onTxn: ((request: TxnRequest, response: TxnResponse) => void) | null = null;
+  /** Called in apply with each transaction whose conditions did not hold. It must change nothing. @internal */
+  onFailedTxn: ((request: TxnRequest) => void) | null = null;
   /** Watches on this store. */
   readonly watches: WatchHub;
   /** Users, roles and permissions; checked by `apply`, and by the code that serves reads. */
@@ -369,6 +371,15 @@ export class Store {
     return code === null ? this.reads.range(request, options) : refused(code);
   }
 
+  /** A key's value; null if there is none, and `unreadable` if it is encrypted or longer than `bytesMax`. @internal */
+  shortValue(key: Uint8Array, bytesMax: number): Uint8Array | null | "unreadable" {
+    this.assertUsable();
+    const { reader } = this.state.keys;
+    if ((reader.index.get(key)?.valueBytes ?? 0) > bytesMax) return "unreadable";
+    const kv = reader.current(key);
+    return kv?.sealed === true ? "unreadable" : (kv?.value ?? null);
+  }
+
   /** Executes a transaction that only reads (`isReadOnlyTxn`), without the log. */
   readTxn(request: TxnRequest): Result<TxnResponse> {
     this.assertUsable();
@@ -506,6 +517,7 @@ export class Store {
   /** The work of a command in keys, as far as it can be known in advance. @internal */
   costOf(command: Command | RangeRequest): number {
     const { kind } = command;
+    if (kind === "add") return 2 * command.additions.length;
     const hasKeys = kind === "put" || kind === "delete-range" || kind === "txn" || kind === "range";
     return hasKeys ? this.reads.costOf(command) : 1;
   }
@@ -1031,10 +1043,11 @@ export class Store {
     meta.appliedIndex = entry.index;
     meta.appliedTerm = entry.term;
     const changes = keys.seal();
-    if (changes === null) return outcome;
-    if (entry.command?.kind === "txn" && outcome.ok && outcome.response.kind === "txn")
-      this.onTxn?.(entry.command, outcome.response);
-    this.watches.notify(keys.revision, changes);
+    if (entry.command?.kind === "txn" && outcome.ok && outcome.response.kind === "txn") {
+      if (!outcome.response.succeeded) this.onFailedTxn?.(entry.command);
+      if (changes !== null) this.onTxn?.(entry.command, outcome.response);
+    }
+    if (changes !== null) this.watches.notify(keys.revision, changes);
     return outcome;
   }
 

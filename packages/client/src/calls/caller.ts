@@ -7,6 +7,7 @@ import {
   AuthenticateRequest,
   archivedWriteMetadata,
   authService,
+  countersService,
   holdsService,
   kvService,
   type LeaseRevokeRequest,
@@ -98,9 +99,10 @@ export const archivedWrite: InnerOptions = { waitsForArchive: true };
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
 const writtenTermsMax = 32;
-const writePaths = new Set<string>(
-  (["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
-);
+const writePaths = new Set<string>([
+  ...(["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
+  countersService.methods.add.path,
+]);
 const revocationPaths = new Set<string>([
   leaseService.methods.leaseRevoke.path,
   holdsService.methods.release.path,

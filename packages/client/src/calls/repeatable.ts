@@ -6,6 +6,7 @@
 import {
   AlarmAction,
   type AlarmRequest,
+  countersService,
   holdsService,
   kvService,
   leaseService,
@@ -33,6 +34,7 @@ const leaderPaths: ReadonlySet<string> = new Set(
     kvService.methods.deleteRange,
     kvService.methods.txn,
     kvService.methods.compact,
+    countersService.methods.add,
     leaseService.methods.leaseGrant,
     holdsService.methods.release,
     leaseService.methods.leaseRevoke,
@@ -55,6 +57,7 @@ const keyPaths: ReadonlySet<string> = new Set(
     kvService.methods.put,
     kvService.methods.deleteRange,
     kvService.methods.txn,
+    countersService.methods.add,
     holdsService.methods.release,
     leaseService.methods.leaseRevoke,
     leaseService.methods.leaseTimeToLive,

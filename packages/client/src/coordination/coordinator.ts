@@ -15,6 +15,7 @@ import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
 import { emitWarning } from "../warning.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
+import { AdditionBatcher } from "./addition-batcher.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
@@ -45,6 +46,7 @@ export class Coordinator {
   readonly sharedLeases: SharedLeases;
   readonly leasePool: LeasePool;
   readonly history: HistoryLimit;
+  readonly additions: AdditionBatcher;
   readonly shutdown: Shutdown;
   readonly budget: HeapBudget;
   readonly clock: FullClock;
@@ -72,6 +74,7 @@ export class Coordinator {
     this.sharedLeases = new SharedLeases(caller, this.leases);
     this.leasePool = new LeasePool(caller, this.leases);
     this.history = new HistoryLimit(caller);
+    this.additions = new AdditionBatcher(caller);
     this.shutdown = new Shutdown(caller, (text) => {
       if (this.observer === null) emitWarning(text, { code: "QUORATE_CLOSE_WAITS" });
       else this.observer.onCloseWaits(text);

@@ -1,15 +1,19 @@
 /**
  * A durable counter whose concurrent additions share one write.
+ *
+ * The store adds where it can. A comparison of the value serves the rest: etcd, release 0.6.0, encrypted values, the batches of `next`,
+ * and every addition that may be an error.
  */
 
 import { lostRevisionOperand } from "@quorate/etcd-api";
-import { type Deadline, pause, withDeadline } from "@quorate/foundation";
+import { additionMagnitudeMax, type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkInteger, checkOptions } from "../arguments.ts";
 import { archivedWrite } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
+import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
@@ -27,9 +31,13 @@ type Addition = {
   readonly result: PromiseWithResolvers<number>;
 };
 
-/** The least time between two writes, which bounds a replica's load on the log. */
+/** The least time between two writes of concurrent additions, which bounds a replica's load on the log. */
 const writeIntervalMs = 10;
 const writeIntervalMsMax = 200;
+/** How long a counter uses comparisons after the store has declined to add. */
+const declinedMs = 1_000;
+/** How often the store gets an addition that other writes overtake, before a comparison takes over. */
+const triesMax = 4;
 const waitingMax = 1_000_000;
 /** The heap for a pending addition. */
 const additionBytes = 700;
@@ -47,6 +55,7 @@ export class Counter {
   private waiting: Addition[] = [];
   private writing: Promise<void> | null = null;
   private nextWriteMs = Number.NEGATIVE_INFINITY;
+  private declinedUntilMs = Number.NEGATIVE_INFINITY;
   /** The reserved numbers that are left: `(reservedFrom, reservedTo]`. */
   private reservedFrom = 0;
   private reservedTo = 0;
@@ -130,7 +139,7 @@ export class Counter {
       const additions = this.waiting;
       this.waiting = [];
       try {
-        await this.write(additions);
+        if (!(await this.addInStore(additions))) await this.write(additions);
       } catch (cause) {
         const error = explain(cause, this.subject, { isWrite: true });
         for (const { result } of additions) result.reject(error);
@@ -139,6 +148,44 @@ export class Counter {
     } while (this.waiting.length > 0);
     this.writing = null;
     remove();
+  }
+
+  /** Resolves to false if nothing was written, and a comparison must decide. */
+  private async addInStore(additions: readonly Addition[]): Promise<boolean> {
+    const { clock, history, additions: batcher } = this.coordinator;
+    const sentMs = clock.now();
+    if (sentMs < this.declinedUntilMs || !batcher.isAvailable) return false;
+    let [sum, magnitude] = [0, 0];
+    for (const { amount, isBatch } of additions) {
+      if (isBatch) return false;
+      sum += amount;
+      magnitude += Math.abs(amount);
+    }
+    // A put of the same value would count as a raise for `next`.
+    if (magnitude === 0 || magnitude > additionMagnitudeMax) return false;
+    const key = toBytes(this.key);
+    let sent = await batcher.add(key, sum);
+    for (let tries = 1; sent?.result.isOvertaken === true && tries < triesMax; tries++)
+      sent = await batcher.add(key, sum);
+    if (sent?.result.isAdded !== true) {
+      if (sent?.result.isOvertaken !== true) this.declinedUntilMs = clock.now() + declinedMs;
+      return false;
+    }
+    let value = sent.result.previous;
+    for (const { amount, result } of additions) result.resolve((value += amount));
+    this.known = { value, exists: true };
+    history.noteWrite(this.key, sent.revision);
+    if (sent.result.isContended) this.yieldToOthers(sentMs);
+    // Only concurrent additions gain from a pause.
+    else if (additions.length + this.waiting.length > 1) this.nextWriteMs = clock.now() + writeIntervalMs;
+    return true;
+  }
+
+  /** Without a pause longer than a write, the replica nearest to the leader would win every race. */
+  private yieldToOthers(sentMs: number): void {
+    const { clock, random } = this.coordinator;
+    const writeMs = Math.min(clock.now() - sentMs, writeIntervalMsMax);
+    this.nextWriteMs = clock.now() + Math.max(writeIntervalMs, writeMs * (1 + 2 * random()));
   }
 
   private write(additions: readonly Addition[]): Promise<void> {
@@ -172,9 +219,7 @@ export class Counter {
         .commit(hasBatch ? archivedWrite : {});
       if (result.succeeded) {
         this.known = { value: total, exists: true };
-        // Without a pause longer than a write, the replica nearest to the leader would win every race.
-        const writeMs = Math.min(clock.now() - sentMs, writeIntervalMsMax);
-        this.nextWriteMs = clock.now() + Math.max(writeIntervalMs, writeMs * (1 + 2 * random()));
+        this.yieldToOthers(sentMs);
         history.noteWrite(key, result.revision);
         for (const [index, addition] of additions.entries()) {
           const after = totals[index] ?? null;

@@ -11,11 +11,12 @@
 
 import { errorMessage, RisingMap } from "@quorate/foundation";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
+import { FormatError } from "@quorate/foundation/record-reader";
 import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import { checkBytes } from "../given-bytes.ts";
 import { decodePlacement, encodeProposals, type Placement, requestKind } from "../peer-requests.ts";
-import { type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
+import { decodeEnvelope, type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";
 import type { AppendBatcher } from "./append-batcher.ts";
 import type { Conditions } from "./conditions.ts";
@@ -53,8 +54,15 @@ const forgiveAfterMs = 50;
 /** The route to one leader in one term. Batches that await a silent leader do not delay those for its successor. */
 type Route = { readonly lead: NodeId; readonly term: number; inFlight: number };
 
+/**
+ * Returns the command that a leader appends at `index` in place of a proposed one, or null to keep that. The append may still fail.
+ * The proposer gets the replacement's result.
+ */
+export type CommandResolver = (command: Uint8Array, index: number) => Uint8Array | null;
+
 /** The proposals of one member. */
 export class Proposals {
+  resolver: CommandResolver | null = null;
   private readonly loop: LoopContext;
   private readonly conditions: Pick<Conditions, "refusal">;
   private readonly table: ProposalTable;
@@ -265,7 +273,7 @@ export class Proposals {
         answer(definiteError("no-leader", `this member is not the leader in term ${term}`));
         continue;
       }
-      const outcome = node.proposeBatch(batch);
+      const outcome = node.proposeBatch(this.resolved(batch));
       if (!outcome.ok) {
         answer(toMemberError(outcome));
         continue;
@@ -281,7 +289,7 @@ export class Proposals {
     const { node } = this.loop;
     while (this.waiting.length > 0) {
       const batch = this.takeBatch();
-      const outcome = node.proposeBatch(batch.map(({ data }) => data));
+      const outcome = node.proposeBatch(this.resolved(batch.map(({ data }) => data)));
       if (outcome.ok) {
         let index = node.lastIndex - batch.length + 1;
         for (const { serial } of batch) this.place(serial, index++, node.term, true);
@@ -299,6 +307,24 @@ export class Proposals {
       const error = toMemberError(outcome);
       for (const { serial } of batch) this.table.refuse(serial, error);
     }
+  }
+
+  /** The entries to append for a batch. Each keeps its origin. */
+  private resolved(batch: readonly Uint8Array[]): readonly Uint8Array[] {
+    const { resolver } = this;
+    if (resolver === null) return batch;
+    const firstIndex = this.loop.node.lastIndex + 1;
+    return batch.map((data, at) => {
+      try {
+        const envelope = decodeEnvelope(data);
+        const payload = envelope.kind === "command" ? resolver(envelope.payload, firstIndex + at) : null;
+        return payload === null ? data : encodeEnvelope(envelope.origin, { kind: "command", payload });
+      } catch (error) {
+        // Apply reports an entry that this member cannot read.
+        if (error instanceof FormatError) return data;
+        throw error;
+      }
+    });
   }
 
   private forwardAll(lead: NodeId): void {

@@ -12,6 +12,7 @@ import {
   archiveService,
   authService,
   clusterService,
+  countersService,
   electionService,
   encryptionService,
   healthService,
@@ -63,6 +64,8 @@ const keyRows = [
     judge: (view, principal, request) => view.authorize(principal, toStoreTxn(request)),
     describe: describeTxn,
   }),
+  // The handler declines each key that the user may not change. The client's comparison is then denied, and audited.
+  row(countersService.methods.add, "keys", { judge: (view, principal) => view.authorizeUser(principal) }),
   row(kv.compact, "root", { describe: ({ revision }) => ({ revision }) }),
   row(watchService.methods.watch, "watch", {
     judge: judgeWatch,

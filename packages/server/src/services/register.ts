@@ -8,6 +8,7 @@ import { registerArchive } from "./archive.ts";
 import { registerAuth } from "./auth.ts";
 import { registerCluster } from "./cluster.ts";
 import type { ServerCore } from "./core.ts";
+import { registerCounters } from "./counters.ts";
 import { registerElection } from "./election.ts";
 import { registerEncryption } from "./encryption.ts";
 import { essentialPaths } from "./essential-methods.ts";
@@ -45,6 +46,7 @@ function registerStoreServices(router: Router, core: ServerCore): void {
   registerWatch(router, core, guard);
   registerLease(router, core, guard);
   registerHolds(router, core);
+  registerCounters(router, core);
   registerCluster(router, core);
   registerMaintenance(router, core, guard);
   registerAuth(router, core);

@@ -12,6 +12,7 @@ import {
   type Compare,
   type EncryptionKeyName,
   encryptValue,
+  isEncryptedKey,
   type Judgement,
   type KnownKey,
   makeDecryptor,
@@ -97,6 +98,14 @@ export class ValueEncryption {
   /** Whether there is nothing that is or should be encrypted. */
   get isIdle(): boolean {
     return this.deps.store.encryption === null && this.deps.prefixes.length === 0;
+  }
+
+  /** Whether a key's value is or should be encrypted. @internal */
+  covers(key: Uint8Array): boolean {
+    const { store, prefixes } = this.deps;
+    return (
+      !this.isIdle && (isEncryptedKey(prefixes, key) || isEncryptedKey(store.encryption?.prefixes ?? [], key))
+    );
   }
 
   stop(): void {

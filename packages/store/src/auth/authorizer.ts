@@ -137,6 +137,10 @@ export class Authorizer {
       case "delete-range":
       case "txn":
         return this.asUser(principal, (grants) => this.operationRefusal(grants, request));
+      case "add": {
+        const keys = request.additions.map(({ key }) => key);
+        return this.authorizeKeys(principal, keys, "write") ?? this.authorizeKeys(principal, keys, "read");
+      }
       case "lease-grant":
         return this.authorizeUser(principal);
       case "lease-revoke":

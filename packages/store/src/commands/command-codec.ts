@@ -9,6 +9,7 @@ import { finish, type Steps } from "../steps.ts";
 import { ByteReader, StoreError } from "../store-error.ts";
 import { commandCostBytes } from "./quota.ts";
 import {
+  type AddCommand,
   type AuthCommand,
   type Command,
   type Compare,
@@ -72,6 +73,9 @@ const Kind = {
 /** The revision of the skip that carries a `token-end`, and the format of what follows it. */
 const tokenEndMark = -1;
 const tokenEndFormat = 1;
+/** The same for an `add`. */
+const addMark = -2;
+const addFormat = 1;
 
 /** Kinds of principals. The numbers are stored. */
 const PrincipalKind = { system: 1, user: 2 } as const;
@@ -182,6 +186,11 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
     case "token-end":
       // Release 0.6.0 may meet this entry after a rollback. Like the start record, it is a skip with trailing bytes.
       writer.u8(Kind.skip).signed(tokenEndMark).u8(tokenEndFormat).block(command.tokenDigest);
+      break;
+    case "add":
+      // A leader of release 0.6.0 appends it unresolved, so this too is a skip with trailing bytes.
+      writer.u8(Kind.skip).signed(addMark).u8(addFormat).varint(command.additions.length);
+      for (const { key, amount } of command.additions) writer.block(key).signed(amount);
       break;
     case "lease-grant":
       writer.u8(Kind.leaseGrant).u64be(command.id).signed(command.ttlSeconds);
@@ -357,6 +366,13 @@ export function leaseChangedBy(bytes: Uint8Array): bigint | null {
   }
 }
 
+/** Whether an encoded command may be an `add`, without decoding all of it. Throws `corrupt`, `format`. */
+export function mayBeAdd(bytes: Uint8Array): boolean {
+  const reader = new ByteReader(bytes);
+  readHead(reader);
+  return reader.u8() === Kind.skip;
+}
+
 /** Reads the format and the principal. */
 function readHead(reader: ByteReader): Principal | null {
   const format = reader.u8();
@@ -388,6 +404,7 @@ function readCommand(reader: ByteReader): Command {
     case Kind.skip: {
       const revision = reader.signed();
       if (revision === tokenEndMark && reader.remaining > 0) return readTokenEnd(reader);
+      if (revision === addMark && reader.remaining > 0) return readAdd(reader);
       if (revision !== 0 || reader.remaining === 0)
         return { kind: "compaction", revision, raises: true, keepsHistory: true };
       const { atMs, lostRevision } = decodeStartRecord(reader.keptBlock());
@@ -430,6 +447,19 @@ function readTokenEnd(reader: ByteReader): Command {
       `a logout has format ${format}, but this version supports ${tokenEndFormat}`,
     );
   return { kind: "token-end", tokenDigest: reader.keptBlock() };
+}
+
+function readAdd(reader: ByteReader): AddCommand {
+  const format = reader.u8();
+  if (format !== addFormat)
+    throw new StoreError(
+      "format",
+      `an addition has format ${format}, but this version supports ${addFormat}`,
+    );
+  return {
+    kind: "add",
+    additions: readList(reader, () => ({ key: reader.keptBlock(), amount: reader.signed() })),
+  };
 }
 
 function readCheckpoint(reader: ByteReader): { readonly id: bigint; readonly remainingTtlSeconds: number } {

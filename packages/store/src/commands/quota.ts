@@ -9,6 +9,8 @@ export const defaultQuotaBytes: number = 2 * 1024 * 1024 * 1024;
 
 const putOverheadBytes = 256;
 const leaseBytes = 64;
+/** The length of the longest safe integer in decimal. */
+export const integerBytesMax = 17;
 
 /** Bytes that a command is charged; 0 for what makes no data. */
 export function commandCostBytes(command: Command): number {
@@ -16,6 +18,11 @@ export function commandCostBytes(command: Command): number {
     case "put":
     case "txn":
       return operationCost(command);
+    case "add":
+      return command.additions.reduce(
+        (sum, { key }) => sum + putOverheadBytes + key.length + integerBytesMax,
+        0,
+      );
     case "lease-grant":
       return leaseBytes;
     default:

@@ -41,6 +41,7 @@ export function checkCommand(command: Command): RejectionCode | null {
     case "lease-checkpoint":
     case "start-record":
     case "token-end":
+    case "add":
     case "reseal":
       return null;
     case "encryption-set":

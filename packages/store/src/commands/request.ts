@@ -262,6 +262,15 @@ export type TokenEndCommand = {
   readonly tokenDigest: Uint8Array;
 };
 
+/**
+ * Adds to the decimal integers in several keys. The leader replaces it with a transaction (`../addition-resolver.ts`). If a leader of release
+ * 0.6.0 appends it as it is, every member rejects it as `bad-command`. @internal
+ */
+export type AddCommand = {
+  readonly kind: "add";
+  readonly additions: readonly { readonly key: Uint8Array; readonly amount: number }[];
+};
+
 /** A command that changes users, roles or authentication. */
 export type AuthChangeCommand =
   | AuthEnableRequest
@@ -293,6 +302,7 @@ export type Command =
   | ReencryptCommand
   | StartRecordCommand
   | TokenEndCommand
+  | AddCommand
   | AuthCommand;
 
 /** The caller of a request; null means an anonymous client. */

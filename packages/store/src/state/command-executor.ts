@@ -131,6 +131,9 @@ export class CommandExecutor {
       case "token-end":
         this.sink({ kind: "auth-token-ended", tokenDigest: command.tokenDigest.slice() });
         return done({ kind: "auth", revision: this.keys.revision, authRevision: this.auth.meta.revision });
+      case "add":
+        // No leader has resolved it. Members of release 0.6.0 reject it too.
+        return refused("bad-command");
       case "auth-authenticate":
         return this.authenticate(command, index);
       default:

@@ -178,6 +178,9 @@ export class StoreModel {
           if (lease !== undefined) lease.remainingSeconds = Math.max(0, remainingTtlSeconds);
         }
         return { kind: "lease-checkpoint", revision: this.revision };
+      case "add":
+        // A leader replaces it with a transaction. One that reaches the log has no effect.
+        return "bad-command";
       case "alarm":
         return { kind: "alarm", revision: this.revision, alarms: this.changeAlarms(command) };
     }
@@ -360,7 +363,8 @@ type Known = Extract<
       | "lease-grant"
       | "lease-revoke"
       | "lease-checkpoint"
-      | "alarm";
+      | "alarm"
+      | "add";
   }
 >;
 
@@ -377,7 +381,7 @@ function isKnown(command: Command): command is Known {
 
 function takesRoom(operation: Known | Operation): boolean {
   if (operation.kind === "txn") return [...operation.success, ...operation.failure].some(takesRoom);
-  return operation.kind === "put" || operation.kind === "lease-grant";
+  return operation.kind === "put" || operation.kind === "add" || operation.kind === "lease-grant";
 }
 
 function inOrderOfMembers(one: Alarm, other: Alarm): number {

@@ -27,6 +27,8 @@ export type VersionRange = { readonly min: number; readonly max: number };
 export const protocolVersions: VersionRange = { min: 6, max: 7 };
 /** The first version whose members apply the command that ends a token. */
 export const tokenEndVersion = 7;
+/** The first version whose leaders resolve additions to counters. */
+export const additionVersion = 7;
 
 /** The dialer introduces itself. */
 export type Hello = {

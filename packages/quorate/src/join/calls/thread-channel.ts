@@ -9,7 +9,14 @@
  */
 
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
-import { decode, holdsService, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
+import {
+  countersService,
+  decode,
+  holdsService,
+  kvService,
+  leaseService,
+  RangeRequest,
+} from "@quorate/etcd-api";
 import { RisingMap } from "@quorate/foundation";
 import { writeU32be } from "@quorate/foundation/bytes";
 import {
@@ -39,7 +46,7 @@ const { put, txn, deleteRange, range } = kvService.methods;
 const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;
 /** Only calls that end by themselves can wait for each other. */
 const laneMethods = [
-  [put, txn, deleteRange],
+  [put, txn, deleteRange, countersService.methods.add],
   [range, leaseTimeToLive],
   [leaseGrant],
   [leaseRevoke, holdsService.methods.release],

@@ -1,5 +1,5 @@
 /**
- * One counter that replicas add to, and one from which they take unique numbers.
+ * Two counters that replicas add to, and one from which they take unique numbers.
  */
 
 import type { Round } from "../../run/round.ts";
@@ -8,24 +8,29 @@ import type { PrimitiveUsers, Replica } from "./replica.ts";
 
 export class CounterUsers implements PrimitiveUsers {
   private readonly round: Round;
-  private readonly total: AdditionLedger;
+  private readonly totals: Readonly<Record<"even" | "odd", AdditionLedger>>;
   /** The replica that got each number. */
   private readonly numbers = new Map<number, string>();
 
   constructor(round: Round) {
     this.round = round;
-    this.total = new AdditionLedger(round, "the counter", "XP12");
+    this.totals = {
+      even: new AdditionLedger(round, 'the counter "even"', "XP12"),
+      odd: new AdditionLedger(round, 'the counter "odd"', "XP12"),
+    };
   }
 
   use(replica: Replica): Promise<void> {
     const { round, numbers } = this;
     const { random } = round;
-    const [total, ids] = [replica.client.counter("total"), replica.client.counter("ids")];
+    const ids = replica.client.counter("ids");
     let latest = 0;
     const add = async (): Promise<void> => {
       const amount = random.between(1, 5);
       await replica.think(random.pick([0, 0, 3]));
-      await this.total.add(amount, () => replica.attempt("counter", total.add(amount), ["busy"]));
+      const name = amount % 2 === 0 ? "even" : "odd";
+      const counter = replica.client.counter(name);
+      await this.totals[name].add(amount, () => replica.attempt("counter", counter.add(amount), ["busy"]));
     };
     const next = async (): Promise<void> => {
       const outcome = await replica.attempt("counter", ids.next({ batchSize: random.between(1, 6) }), [
@@ -45,8 +50,9 @@ export class CounterUsers implements PrimitiveUsers {
     );
   }
 
-  checkHealed(replicas: readonly Replica[]): Promise<void> {
+  async checkHealed(replicas: readonly Replica[]): Promise<void> {
     const { client } = this.round.random.pick(replicas);
-    return this.total.read(() => this.round.insist(() => client.counter("total").get()));
+    for (const [name, total] of Object.entries(this.totals))
+      await total.read(() => this.round.insist(() => client.counter(name).get()));
   }
 }

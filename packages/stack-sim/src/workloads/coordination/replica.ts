@@ -8,6 +8,7 @@ import { type Clock, type FullClock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
+import { additionDial } from "./addition-dial.ts";
 import { checkClose } from "./close-check.ts";
 import { LeaseLog } from "./lease-log.ts";
 import { ReplicaConnections } from "./replica-connections.ts";
@@ -94,7 +95,8 @@ export class Replica {
     const options = round.clientOptions(this.application);
     const dial = random.chance(200_000) ? lossyDial(round, options.dial, { mayRepeat: true }) : options.dial;
     this.connections = new ReplicaConnections(
-      dial,
+      // A third of the replicas add to counters by comparison.
+      additionDial(round, dial, this.ttlMs !== 3000),
       this.application.clock,
       random,
       new LeaseLog(round.testbed.clock),

@@ -4,12 +4,19 @@
  */
 
 import { statusError } from "@quorate/client";
-import { type DeleteRangeResponse, kvService, RpcCode, type TxnResponse } from "@quorate/etcd-api";
+import {
+  countersService,
+  type DeleteRangeResponse,
+  kvService,
+  RpcCode,
+  type TxnResponse,
+} from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
 import type { Round } from "../../run/round.ts";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
 const { put, deleteRange, txn } = kvService.methods;
+const { add } = countersService.methods;
 
 /** Statuses that a server or the gRPC library can return after a write has taken effect. */
 const statuses = [
@@ -36,7 +43,8 @@ export function lossyDial(round: Round, dial: Dial | undefined, { mayRepeat = fa
       if (!mayRepeat && applied.has(message))
         round.fail("XK3", `the client sent a ${method.name} again, whose outcome it did not know`);
       const response = await connection.unary(method, message, ...rest);
-      if (!hasWritten(method.path, response) || !random.chance(method.path === txn.path ? 250_000 : 80_000))
+      const isConditional = method.path === txn.path || method.path === add.path;
+      if (!hasWritten(method.path, response) || !random.chance(isConditional ? 250_000 : 80_000))
         return response;
       applied.add(message);
       round.mark("response replaced");
@@ -79,7 +87,7 @@ export function breakingDial(round: Round, dial: Dial | undefined, clock: Clock)
 
 function hasWritten(path: string, response: object): boolean {
   if (path === deleteRange.path) return (response as DeleteRangeResponse).deleted > 0;
-  return path === put.path || (path === txn.path && hasWrites(response as TxnResponse));
+  return path === put.path || path === add.path || (path === txn.path && hasWrites(response as TxnResponse));
 }
 
 function hasWrites({ responses }: TxnResponse): boolean {
