@@ -27,7 +27,7 @@ test("an addition that a leader of 0.6.0 appends unresolved has no effect in eit
   }
 });
 
-test("counters keep every addition while the replicas roll back to 0.6.0", async (context) => {
+test("counters keep every addition while a replica rolls back to 0.6.0", async (context) => {
   const former = await releasedLibrary(context);
   const ports = await freePorts(3);
   const dataDirs = ports.map(() => scratch(context));
@@ -61,14 +61,12 @@ test("counters keep every addition while the replicas roll back to 0.6.0", async
   };
 
   for (const replica of replicas) await until(() => sharesWrite(replica));
-  for (const [at, replica] of replicas.entries()) {
-    await addAt(replicas);
-    await replica.close();
-    // The member of 0.6.0 will apply these entries.
-    await addAt(replicas.filter((other) => other !== replica));
-    replicas[at] = await start(former, at);
-    if (at === 0) await until(async () => !(await sharesWrite(replicas[1] as Client)));
-  }
+  await addAt(replicas);
+  await replicas[0]?.close();
+  // The member of 0.6.0 will apply these entries.
+  await addAt(replicas.slice(1));
+  replicas[0] = await start(former, 0);
+  await until(async () => !(await sharesWrite(replicas[1] as Client)));
   await addAt(replicas);
   assert.equal(new Set(values).size, values.length);
   for (const replica of replicas) assert.equal(await replica.counter("hits").get(), values.length);

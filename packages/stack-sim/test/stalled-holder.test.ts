@@ -65,7 +65,7 @@ test("a write whose response arrives during a stall succeeds, and has taken effe
 test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
   withBothClients(async ({ start, sleep }) => {
     const writer = start("writer");
-    writer.onNextTxn((send) => {
+    writer.onNext("Add", (send) => {
       const response = send();
       // The request has left by then, and its response is lost.
       void sleep(0)

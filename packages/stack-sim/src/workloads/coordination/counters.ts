@@ -27,7 +27,9 @@ export class CounterUsers implements PrimitiveUsers {
     let latest = 0;
     const add = async (): Promise<void> => {
       const amount = random.between(1, 5);
-      await replica.think(random.pick([0, 0, 3]));
+      // Those that do not wait arise in one task, and share a call.
+      const waitMs = random.pick([0, 0, 3]);
+      if (waitMs > 0) await replica.think(waitMs);
       const name = amount % 2 === 0 ? "even" : "odd";
       const counter = replica.client.counter(name);
       await this.totals[name].add(amount, () => replica.attempt("counter", counter.add(amount), ["busy"]));
