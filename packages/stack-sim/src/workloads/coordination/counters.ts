@@ -23,6 +23,7 @@ export class CounterUsers implements PrimitiveUsers {
   use(replica: Replica): Promise<void> {
     const { round, numbers } = this;
     const { random } = round;
+    const counters = { even: replica.client.counter("even"), odd: replica.client.counter("odd") };
     const ids = replica.client.counter("ids");
     let latest = 0;
     const add = async (): Promise<void> => {
@@ -31,7 +32,7 @@ export class CounterUsers implements PrimitiveUsers {
       const waitMs = random.pick([0, 0, 3]);
       if (waitMs > 0) await replica.think(waitMs);
       const name = amount % 2 === 0 ? "even" : "odd";
-      const counter = replica.client.counter(name);
+      const counter = counters[name];
       await this.totals[name].add(amount, () => replica.attempt("counter", counter.add(amount), ["busy"]));
     };
     const next = async (): Promise<void> => {
