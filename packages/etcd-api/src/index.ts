@@ -61,7 +61,7 @@ export {
   MemberUpdateRequest,
   MemberUpdateResponse,
 } from "./gen/cluster.ts";
-export { type Addition, type AdditionResult, countersService } from "./gen/counters.ts";
+export { Addition, AdditionResult, AddRequest, AddResponse, countersService } from "./gen/counters.ts";
 export {
   CompareRequest,
   CompareResponse,
