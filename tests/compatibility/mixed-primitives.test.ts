@@ -112,7 +112,7 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
   );
 }
 
-test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and they wait for it", async (context) => {
+test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and they wait for it; its map spares shared leases", async (context) => {
   const former = await releasedLibrary(context);
   const members = await joinAll(context, [former, former, current]);
   await using stack = new AsyncDisposableStack();
@@ -146,6 +146,20 @@ test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and 
   await old.semaphore("a", { limit: 1 }).run(() => undefined);
   await outer.release();
   await listing;
+
+  // A map of 0.6.0 revokes the leases that it replaces, but never one that other entries share.
+  const open = (replica: Client) => replica.map<number>("sessions", { ttlSeconds: 86_400 });
+  const [oldMap, map] = [await open(old), await open(client)];
+  const leaseOf = async (key: string) => (await client.get(`/quorate/map/sessions/${key}`))?.lease;
+  await Promise.all(["kept", "set", "updated", "deleted"].map((key) => map.set(key, 1)));
+  assert.equal(await leaseOf("set"), await leaseOf("kept"));
+  await oldMap.sync();
+  await Promise.all([oldMap.set("set", 2), oldMap.update("updated", () => 2), oldMap.delete("deleted")]);
+  const replaced = await leaseOf("set");
+  await map.set("set", 3);
+  await until(async () => (await client.leaseIds()).every((id) => id !== replaced));
+  await map.sync();
+  assert.deepEqual(Object.fromEntries(map), { kept: 1, set: 3, updated: 2 });
 });
 
 const drill = onlyInDrills("join() covers the same primitives");

@@ -114,7 +114,7 @@ export type ClientOptions = {
    * none.
    */
   readonly onEvent?: (event: ClientEvent) => void;
-  /** The source of time and timers, for simulation. Only schedules and rate limits read its wall clock. Default: the system clock. */
+  /** The source of time and timers, for simulation. Only schedules, rate limits and maps read its wall clock. Default: the system clock. */
   readonly clock?: CustomClock | FormerClock;
   /** The source of random numbers, for simulation. Default: `Math.random`. */
   readonly random?: Random;

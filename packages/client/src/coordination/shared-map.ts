@@ -3,11 +3,12 @@
  */
 
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { retryDelayMs } from "../backoff.ts";
-import { ClientError, problemOf, toClientError } from "../client-error.ts";
+import { ClientError, problemOf } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
-import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../keys/expiring-lease.ts";
+import { ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -34,7 +35,8 @@ export type SharedMapOptions<Value, Input = Value> = {
   readonly schema?: StandardSchema<Input, Value>;
   /**
    * How long an entry lives after its latest write. The timer does not run while the cluster has no leader. A crash or an election
-   * adds at most 10 s and an election timeout, and 2 s for every 1,000 entries with a TTL. Default: no limit.
+   * adds at most 10 s and an election timeout, and 2 s for every 1,000 entries with a TTL. From 100 s, entries share leases, and
+   * can live 1 % longer. Default: no limit.
    */
   readonly ttlSeconds?: number;
   /**
@@ -82,7 +84,6 @@ const optionNames: Rules<SharedMapOptions<unknown>> = {
   onError: true,
 };
 const keyLengthMax = 1_024;
-const leaseAttemptsMax = 3;
 
 const deletion = Symbol("deletion");
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -144,7 +145,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     this.subject = `map "${name}"`;
     this.options = options;
     this.order = new WriteOrder(coordinator.clock, this.subject);
-    this.leases = new EntryLeases(coordinator.caller);
+    this.leases = new EntryLeases(coordinator);
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs: this.staleAfterMs / 3,
       beforeChanges: (changes) => this.apply(changes),
@@ -156,6 +157,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       onUpdate: () => this.checkStaleness(),
     });
     this.room = new MapRoom(coordinator.budget, this.mirror, this.subject);
+    onAbort(this.mirror.signal, () => this.leases.close());
   }
 
   /** Whether the map may be more than `staleAfterMs` behind the cluster. A stale map still returns the last values that it saw. */
@@ -204,13 +206,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
    */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.writeValue(key, async (storeKey, reservation) => {
-      checkOptions("a map's set", options, { ttlSeconds: true });
+      const ttlSeconds = this.ttlOf("a map's set", options);
       // The value is copied now, even if the write has to wait.
       const encoding = this.encode(key, value, reservation);
       encoding.catch(() => undefined);
       const { revision } = await this.order.write(key, async () => {
         const { text } = await encoding;
-        return this.withLease(key, options, async (lease) => ({
+        return this.withLease(key, ttlSeconds, async (lease) => ({
           ...(await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })),
           succeeded: true,
         }));
@@ -247,11 +249,11 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     checkFunction("the change of an update", change);
     let result: Value | undefined;
     await this.writeValue(key, async (storeKey, reservation) => {
-      checkOptions("a map's update", options, { ttlSeconds: true });
+      const ttlSeconds = this.ttlOf("a map's update", options);
       const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
       const { revision, value } = await this.order.update(key, () =>
         withDeadline(clock, requestTimeoutMs, (deadline) =>
-          this.swap(deadline, key, storeKey, change, options, reservation),
+          this.swap(deadline, key, storeKey, change, ttlSeconds, reservation),
         ),
       );
       result = value;
@@ -330,7 +332,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     key: string,
     storeKey: string,
     change: (current: Value | undefined) => MapUpdate<Input> | Promise<MapUpdate<Input>>,
-    options: MapWriteOptions,
+    ttlSeconds: number | undefined,
     reservation: Reservation,
   ): Promise<{ revision: number | null; value: Value | undefined }> {
     const { caller, clock, random } = this.coordinator;
@@ -357,7 +359,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
           .else(op.get(storeKey))
           .commit();
       };
-      const result = await (next === null ? replace(null) : this.withLease(key, options, replace));
+      const result = await (next === null ? replace(null) : this.withLease(key, ttlSeconds, replace));
       if (result.succeeded) return { revision: result.revision, value: next?.value };
       if (deadline.leftMs() <= 0)
         throw busyError(
@@ -370,35 +372,27 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     }
   }
 
-  /** Calls `write` with a new lease if the entry has a TTL, and again if that lease has expired before the write arrives. */
-  private async withLease<Result extends { readonly succeeded: boolean; readonly revision: number }>(
+  private ttlOf(call: string, options: MapWriteOptions): number | undefined {
+    checkOptions(call, options, { ttlSeconds: true });
+    const { ttlSeconds = this.options.ttlSeconds } = options;
+    return ttlSeconds === undefined ? undefined : checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
+  }
+
+  /** Calls `write` with a lease if the entry has a TTL, and again if that lease has expired before the write arrives. */
+  private withLease<Result extends { readonly succeeded: boolean; readonly revision: number }>(
     key: string,
-    { ttlSeconds = this.options.ttlSeconds }: { readonly ttlSeconds?: number | undefined },
+    ttlSeconds: number | undefined,
     write: (lease: bigint | null) => Promise<Result>,
   ): Promise<Result> {
     if (ttlSeconds === undefined) return write(null);
-    checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
-    for (let attempt = 1; attempt <= leaseAttemptsMax; attempt++) {
-      try {
-        const endMs = this.coordinator.clock.now() + ttlSeconds * 1_000;
-        const id = await grantExpiringLease(this.coordinator.caller, ttlSeconds, {});
-        const { revision } = this.mirror;
-        const result = await write(id).catch((error: unknown) => {
-          if (leavesLeaseUnused(error)) void this.coordinator.leasePool.revokeLater(id);
-          throw error;
-        });
-        if (!result.succeeded) this.leases.release({ id, endMs });
-        // After a restore the mirror can be ahead of the store, and then says nothing about this write.
-        else if (result.revision > revision) void this.trackLease(key, { id, endMs }, result.revision);
-        return result;
-      } catch (error) {
-        if (toClientError(error).code !== "lease-not-found") throw error;
-      }
-    }
-    throw new ClientError(
-      "timeout",
-      `${leaseAttemptsMax} writes took longer than the TTL of ${ttlSeconds} s`,
-    );
+    return this.leases.use(ttlSeconds, async (lease) => {
+      const { revision } = this.mirror;
+      const result = await write(lease.id);
+      if (!result.succeeded) this.leases.release(lease);
+      // After a restore the mirror can be ahead of the store, and then says nothing about this write.
+      else if (result.revision > revision) void this.trackLease(key, lease, result.revision);
+      return result;
+    });
   }
 
   /** Waits until the mirror has the write, so that only later changes can replace its lease. */
