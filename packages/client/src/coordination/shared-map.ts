@@ -2,23 +2,19 @@
  * A map that every replica reads from its own memory.
  */
 
-import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
-import { retryDelayMs } from "../backoff.ts";
 import { ClientError, problemOf } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
 import { ttlSecondsMax } from "../keys/expiring-lease.ts";
-import type { KeyValue } from "../keys/key-value.ts";
-import { get, put, remove } from "../keys/kv.ts";
-import { op } from "../keys/operation.ts";
+import { put, remove } from "../keys/kv.ts";
 import { toBytes } from "../keys/selection.ts";
-import { beginTxn, compare } from "../keys/txn.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { type EntryLease, EntryLeases } from "./entry-leases.ts";
-import { busyError, explain } from "./errors.ts";
+import { explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
 import { cachedBytes, MapRoom, type Reservation } from "./map-room.ts";
+import { MapUpdates, type StoredJson } from "./map-updates.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
 import { findDroppedData, findUnreadData } from "./unread-data.ts";
@@ -109,6 +105,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
   private readonly order: WriteOrder;
+  private readonly updates: MapUpdates<Value>;
   private readonly room: MapRoom;
   private wasStale = true;
   private cancelTimer: () => void = () => undefined;
@@ -145,6 +142,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     this.subject = `map "${name}"`;
     this.options = options;
     this.order = new WriteOrder(coordinator.clock, this.subject);
+    this.updates = new MapUpdates({
+      coordinator,
+      subject: this.subject,
+      prefix: this.prefix,
+      order: this.order,
+      withLease: (key, ttlSeconds, write) => this.withLease(key, ttlSeconds, write),
+    });
     this.leases = new EntryLeases(coordinator);
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs: this.staleAfterMs / 3,
@@ -240,6 +244,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
    * wait for another `update` of the same key. This replica's later sets and deletes of the key wait for up to 5 s, unless `change`
    * itself makes them. Rejects with the error of `change`, or with `busy` if other writers keep winning for `requestTimeoutMs`. Rejects
    * with `invalid`, and changes nothing, if `change` returns undefined, or if the schema rejects, strips or replaces stored data.
+   * Waiting updates of a key share one write, so listeners may see only the last of their values.
    */
   async update(
     key: string,
@@ -248,14 +253,20 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   ): Promise<Value | undefined> {
     checkFunction("the change of an update", change);
     let result: Value | undefined;
-    await this.writeValue(key, async (storeKey, reservation) => {
-      const ttlSeconds = this.ttlOf("a map's update", options);
-      const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
-      const { revision, value } = await this.order.update(key, () =>
-        withDeadline(clock, requestTimeoutMs, (deadline) =>
-          this.swap(deadline, key, storeKey, change, ttlSeconds, reservation),
-        ),
-      );
+    await this.writeValue(key, async (_storeKey, reservation) => {
+      const { revision, value } = await this.updates.run(key, {
+        ttlSeconds: this.ttlOf("a map's update", options),
+        decode: (stored) => this.decodeWhole(key, stored),
+        change,
+        encode: (input) => {
+          if (input !== undefined) return input === deletion ? null : this.encode(key, input, reservation);
+          throw new ClientError(
+            "invalid",
+            `the function of an update of "${key}" in ${this.subject} returned nothing`,
+            { remedy: "return the current value to keep it, or the map's `deletion` to leave no entry" },
+          );
+        },
+      });
       result = value;
       return revision;
     });
@@ -327,51 +338,6 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     } else if (mirror.tooLarge === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
   }
 
-  private async swap(
-    deadline: Deadline,
-    key: string,
-    storeKey: string,
-    change: (current: Value | undefined) => MapUpdate<Input> | Promise<MapUpdate<Input>>,
-    ttlSeconds: number | undefined,
-    reservation: Reservation,
-  ): Promise<{ revision: number | null; value: Value | undefined }> {
-    const { caller, clock, random } = this.coordinator;
-    let current = await get(caller, storeKey, {});
-    for (let conflicts = 0; ; conflicts++) {
-      const value = current === null ? undefined : await this.decodeWhole(key, current);
-      const input = await this.order.change(key, () => change(value));
-      if (input === undefined)
-        throw new ClientError(
-          "invalid",
-          `the function of an update of "${key}" in ${this.subject} returned nothing`,
-          {
-            remedy: "return the current value to keep it, or the map's `deletion` to leave no entry",
-          },
-        );
-      if (input === deletion && current === null) return { revision: null, value: undefined };
-      const next = input === deletion ? null : await this.encode(key, input, reservation);
-      const { modRevision = 0, lease: currentLease = 0n } = current ?? {};
-      const replace = (lease: bigint | null) => {
-        const lifetime = lease === null ? { keepLease: currentLease !== 0n } : { lease };
-        return beginTxn(caller)
-          .if(compare.modRevision(storeKey).equals(modRevision))
-          .do(next === null ? op.delete(storeKey) : op.put(storeKey, next.text, lifetime))
-          .else(op.get(storeKey))
-          .commit();
-      };
-      const result = await (next === null ? replace(null) : this.withLease(key, ttlSeconds, replace));
-      if (result.succeeded) return { revision: result.revision, value: next?.value };
-      if (deadline.leftMs() <= 0)
-        throw busyError(
-          `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update; to make them take turns, run the updates of this key under a semaphore`,
-        );
-      current = result.results[0];
-      if (conflicts === 0) continue;
-      await pause(clock, retryDelayMs(1, random) * random(), caller.lifetime);
-      current = await get(caller, storeKey, {});
-    }
-  }
-
   private ttlOf(call: string, options: MapWriteOptions): number | undefined {
     checkOptions(call, options, { ttlSeconds: true });
     const { ttlSeconds = this.options.ttlSeconds } = options;
@@ -425,7 +391,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     });
   }
 
-  private async decode(key: string, keyValue: KeyValue | null): Promise<Value | undefined> {
+  private async decode(key: string, keyValue: StoredJson | null): Promise<Value | undefined> {
     if (keyValue === null) return undefined;
     let parsed: unknown;
     try {
@@ -439,7 +405,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /** Decodes a value that is about to be replaced, and throws unless the result has all of its data. */
-  private async decodeWhole(key: string, keyValue: KeyValue): Promise<Value | undefined> {
+  private async decodeWhole(key: string, keyValue: StoredJson): Promise<Value | undefined> {
     const remedy = "update it with a schema that reads all of it, or replace it with set or delete";
     const value = await this.decode(key, keyValue).catch((cause: unknown) => {
       if (!(cause instanceof ClientError)) throw cause;

@@ -12,7 +12,7 @@ const repetitions = 32;
 
 /** Describes the first such part of a valid value, or returns null. `output` is what `schema` has made of the value. */
 export async function findUnreadData(
-  keyValue: KeyValue,
+  keyValue: Pick<KeyValue, "value" | "text">,
   schema: StandardSchema<unknown, unknown> | undefined,
   output: unknown,
 ): Promise<string | null> {

@@ -15,9 +15,14 @@ import { explain } from "./errors.ts";
 type Queues = Map<string, Promise<unknown>>;
 
 /** A running function of an update, with the writes that it makes. */
-type Change = { readonly startMs: number; readonly writes: Queues };
+type Change = { readonly key: string; readonly writes: Queues; isRunning: boolean };
 
 const stallMs = 5_000;
+
+/** The error of a write that was not sent, because the one before it has failed. */
+export function earlierWriteError(cause: unknown): ClientError {
+  return new ClientError("unavailable", "the write before this one has failed", { cause });
+}
 
 /** See the top of this file. */
 export class WriteOrder {
@@ -26,7 +31,9 @@ export class WriteOrder {
   private readonly writes: Queues = new Map();
   /** Updates always wait for each other, because they would only make each other fail. */
   private readonly updates: Queues = new Map();
-  private readonly changes = new Map<string, Change>();
+  /** The running function of each key's first update. */
+  private readonly firsts = new Map<string, { readonly change: Change; readonly startMs: number }>();
+  private running = 0;
   private readonly calling = new AsyncLocalStorage<Change>();
 
   constructor(clock: Clock, subject: string) {
@@ -36,12 +43,17 @@ export class WriteOrder {
 
   /** Runs a set or a delete. */
   write<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
-    const change = this.changes.get(key);
-    const isNested = change !== undefined && change === this.calling.getStore();
+    const change = this.calling.getStore();
+    const isNested = change?.key === key && change.isRunning;
     return this.enqueue(isNested ? change.writes : this.writes, key, start);
   }
 
-  /** Runs an update, which calls the program's function through {@link change}. */
+  /** Identifies the last write that later writes of the key wait for. */
+  lastPlace(key: string): unknown {
+    return this.writes.get(key);
+  }
+
+  /** Runs updates, which call the program's functions through {@link change}. */
   async update<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
     const { updating } = await this.enqueue(this.writes, key, async () => {
       const started = { updating: this.enqueue(this.updates, key, start) };
@@ -52,16 +64,26 @@ export class WriteOrder {
     return updating;
   }
 
-  /** Calls the function of the key's running update. */
-  async change<Result>(key: string, call: () => Result | Promise<Result>): Promise<Result> {
-    const change: Change = { startMs: this.clock.now(), writes: new Map() };
-    this.changes.set(key, change);
+  /** Calls the function of an update. If earlier updates have not ended, its writes wait for `turn`, and it cannot stall before. */
+  async change<Result>(
+    key: string,
+    call: () => Result | Promise<Result>,
+    turn: Promise<void> | null,
+  ): Promise<Result> {
+    const change: Change = { key, writes: new Map(), isRunning: true };
+    const begin = (): void => {
+      if (change.isRunning) this.firsts.set(key, { change, startMs: this.clock.now() });
+    };
+    if (turn === null) begin();
+    else change.writes.set(key, turn.then(begin));
+    this.running++;
     try {
       return await this.calling.run(change, call);
     } finally {
-      this.changes.delete(key);
+      change.isRunning = false;
+      if (this.firsts.get(key)?.change === change) this.firsts.delete(key);
       // On Node 22, an enabled storage slows down every promise of the process.
-      if (this.changes.size === 0) this.calling.disable();
+      if (--this.running === 0) this.calling.disable();
     }
   }
 
@@ -69,7 +91,7 @@ export class WriteOrder {
     let cancel: CancelTimer | undefined;
     const check = (): void => {
       const nowMs = this.clock.now();
-      const leftMs = (this.changes.get(key)?.startMs ?? nowMs) + stallMs - nowMs;
+      const leftMs = (this.firsts.get(key)?.startMs ?? nowMs) + stallMs - nowMs;
       if (leftMs >= 1) {
         cancel = this.clock.setTimer(check, leftMs);
         return;
@@ -88,7 +110,7 @@ export class WriteOrder {
     const writing = (queues.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
       if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
         return start();
-      throw new ClientError("unavailable", "the write before this one has failed", { cause });
+      throw earlierWriteError(cause);
     });
     queues.set(key, writing);
     try {
