@@ -36,6 +36,7 @@ test(
       "addition in the store",
       "additions share an entry",
       "addition by comparison",
+      "map entry with a long TTL",
       "slow watches",
       "lease expires before its entry is written",
       "error lost",

@@ -17,6 +17,7 @@ type Entry = {
   endangeredMs: number;
   /** When the deletion was acknowledged, or the write refused. */
   absentMs: number;
+  /** Whether it must expire before the run ends. */
   readonly hasTtl: boolean;
 };
 
@@ -26,6 +27,8 @@ const never = Number.POSITIVE_INFINITY;
 /** Allows for the drift of a replica's or the leader's clock. */
 const certainShare = 0.95;
 const ttlSeconds = 2;
+/** Long enough for entries to share a lease, and to outlast the run. */
+const longTtlSeconds = 3_600;
 
 export class MapUsers implements PrimitiveUsers {
   private readonly round: Round;
@@ -77,7 +80,8 @@ export class MapUsers implements PrimitiveUsers {
       if (outcome.kind === "ok")
         round.fail("XP11", `${replica.name} has accepted an update without a result`);
     };
-    const incrementTwice = (): Promise<unknown> => Promise.all([increment(), increment()]);
+    /** The updates share a write, unless the schema is slow. */
+    const incrementTwice = (): Promise<unknown> => Promise.all([increment(), returnNothing(), increment()]);
     await Promise.all([
       replica.repeat(1000, () => round.random.pick([increment, incrementTwice, write, write])()),
       replica.repeat(700, sync),
@@ -152,17 +156,20 @@ export class MapUsers implements PrimitiveUsers {
     const key = `k${entries.size}`;
     const kind = round.random.pick(["kept", "expires", "deleted", "deleted"]);
     const hasTtl = kind === "expires";
-    const endangeredMs = hasTtl ? round.nowMs + certainShare * ttlSeconds * 1000 : never;
+    const isShared = !hasTtl && entries.size % 3 > 0;
+    const options = hasTtl || isShared ? { ttlSeconds: hasTtl ? ttlSeconds : longTtlSeconds } : {};
+    const endangeredMs = round.nowMs + certainShare * (options.ttlSeconds ?? never) * 1000;
     const entry: Entry = { presentMs: never, endangeredMs, absentMs: never, hasTtl };
     entries.set(key, entry);
     if (hasTtl && round.random.chance(200_000)) {
       round.mark("lease expires before its entry is written");
       replica.connections.nextGrantDelayMs = 1500 * ttlSeconds;
     }
-    const written = await replica.attempt("map set", map.set(key, 1, hasTtl ? { ttlSeconds } : {}));
+    const written = await replica.attempt("map set", map.set(key, 1, options));
     if (written.kind === "refused") entry.absentMs = 0;
     if (written.kind !== "ok") return;
     entry.presentMs = round.nowMs;
+    if (isShared) round.mark("map entry with a long TTL");
     if (!map.isStale && !map.has(key) && round.nowMs < endangeredMs)
       this.fail(replica, `lacks its own entry ${key}`);
     if (kind !== "deleted") return;
