@@ -37,6 +37,16 @@ async function withRoom(client: Client, roomBytes: number, work: () => Promise<v
   pool.limitBytes = 2 ** 30;
 }
 
+test("map update: waiting updates that do not fit into the budget together take turns", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const map = await client.map<string>("texts");
+    await withRoom(client, 1_000_000, async () => {
+      await Promise.all([..."abcdefgh"].map((part) => map.update("key", () => part.repeat(100_000))));
+    });
+    assert.equal(map.get("key")?.[0], "h");
+  }));
+
 test("leases: a rejected write leaves none", () =>
   withClients(async ({ start, sleep }) => {
     const replica = start("a");
