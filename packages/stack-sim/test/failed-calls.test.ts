@@ -41,10 +41,11 @@ test("map update: waiting updates that do not fit into the budget together take 
   withClients(async ({ start }) => {
     const { client } = start("a");
     const map = await client.map<string>("texts");
-    await withRoom(client, 1_000_000, async () => {
-      await Promise.all([..."abcdefgh"].map((part) => map.update("key", () => part.repeat(100_000))));
+    await withRoom(client, 2_000_000, async () => {
+      const update = (at: number) => map.update("key", () => `${at}`.padEnd(50_000));
+      await Promise.all(Array.from({ length: 30 }, (_, at) => update(at)));
     });
-    assert.equal(map.get("key")?.[0], "h");
+    assert.equal(map.get("key")?.trim(), "29");
   }));
 
 test("leases: a rejected write leaves none", () =>
