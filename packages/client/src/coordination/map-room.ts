@@ -5,6 +5,7 @@
 import { ClientError } from "../client-error.ts";
 import type { HeapBudget } from "../heap-budget.ts";
 import { toBytes } from "../keys/selection.ts";
+import type { KeySummary } from "./key-summary.ts";
 import type { Mirror } from "./mirror.ts";
 
 /** What one write holds until the local copy has it. */
@@ -40,14 +41,14 @@ export function cachedBytes(key: Uint8Array, json: Uint8Array): number {
 /** See the top of this file. Its methods take keys as the store has them. */
 export class MapRoom {
   private readonly budget: HeapBudget;
-  private readonly mirror: Mirror;
+  private readonly mirror: Mirror<KeySummary>;
   private readonly subject: string;
   /** The number of puts in flight, by key. */
   private readonly puts = new Map<string, number>();
   /** Those keys that the mirror lacks. */
   private readonly added = new Set<string>();
 
-  constructor(budget: HeapBudget, mirror: Mirror, subject: string) {
+  constructor(budget: HeapBudget, mirror: Mirror<KeySummary>, subject: string) {
     this.budget = budget;
     this.mirror = mirror;
     this.subject = subject;

@@ -20,16 +20,17 @@ import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
 import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
 import { rangePages } from "../keys/range-pages.ts";
-import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
+import { type Bytes, keyId, keyOfId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
 import type { Coordinator } from "./coordinator.ts";
+import { KeySummary } from "./key-summary.ts";
 
 /** The new state of a key; `keyValue` is null if it was deleted. */
 export type KeyChange = { readonly key: Uint8Array; readonly keyValue: KeyValue | null };
 
 /** Options of a {@link Mirror}. */
-export type MirrorOptions = {
+export type MirrorOptions<Entry = KeyValue> = {
   readonly probeEveryMs: number;
   /** Where the regular reads wait, if they may be late. */
   readonly checks?: PeriodicChecks;
@@ -37,6 +38,8 @@ export type MirrorOptions = {
   readonly trustsWatch?: () => boolean;
   /** The memory that the owner needs for an entry, besides the mirror's own. A copy with this option is the first to stop when memory is short. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
+  /** For an owner that keeps the values itself: what the copy keeps instead. `beforeChanges` then gets the first load page by page. */
+  readonly summarize?: (keyValue: KeyValue, bytes: number) => Entry;
   /** Called when a copy that was loaded stops following the store. Default: the client's `onEvent`, or else a process warning. */
   readonly onTooLarge?: (error: ClientError) => void;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
@@ -55,7 +58,7 @@ const unconfirmedMax = 16;
 const syncRetryMs = 200;
 /** For a smaller copy, a probe costs less than the wait for a shared one. */
 const sharedProbeKeysMin = 1000;
-/** A KeyValue, its two arrays, and its place in the copy. */
+/** A KeyValue, its two arrays, and its place in the copy. A copy of summaries needs them too, whenever it is loaded again. */
 const entryOverheadBytes = 450;
 /** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
 const overdraftShare = 1 / 8;
@@ -65,7 +68,7 @@ const essentialOverdraftShare = 5 / 8;
 const vainLoadShare = 0.1;
 
 /** See the top of this file. */
-export class Mirror {
+export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   /** The revision that the copy equals; 0 until it is loaded. */
   revision = 0;
   /** The copy has every change that was made before this time of the monotonic clock. */
@@ -78,9 +81,9 @@ export class Mirror {
   readonly signal: AbortSignal;
   private readonly coordinator: Coordinator;
   private readonly prefix: string;
-  private readonly options: MirrorOptions;
+  private readonly options: MirrorOptions<Entry>;
   private readonly closing = new AbortController();
-  private readonly entries = new Map<string, KeyValue>();
+  private readonly entries = new Map<string, Entry>();
   /** The size of the entries, and what the budget is charged, which is more during an update. */
   private bytes = 0;
   private chargedBytes = 0;
@@ -101,7 +104,7 @@ export class Mirror {
   private lastProbe: Promise<unknown> = Promise.resolve();
   private nextProbe: Promise<number | null> | null = null;
 
-  constructor(coordinator: Coordinator, prefix: string, options: MirrorOptions) {
+  constructor(coordinator: Coordinator, prefix: string, options: MirrorOptions<Entry>) {
     this.coordinator = coordinator;
     this.prefix = prefix;
     this.options = options;
@@ -120,11 +123,11 @@ export class Mirror {
     return this.watch?.session ?? null;
   }
 
-  get(key: Bytes): KeyValue | undefined {
+  get(key: Bytes): Entry | undefined {
     return this.entries.get(keyId(toBytes(key)));
   }
 
-  values(): IterableIterator<KeyValue> {
+  values(): IterableIterator<Entry> {
     return this.entries.values();
   }
 
@@ -277,14 +280,13 @@ export class Mirror {
     this.chargedBytes = bytes;
   }
 
-  private bytesAfter(changes: readonly KeyChange[]): number {
-    let { bytes } = this;
-    for (const [id, keyValue] of new Map(changes.map((change) => [keyId(change.key), change.keyValue]))) {
-      const known = this.entries.get(id);
-      bytes +=
-        (keyValue === null ? 0 : this.bytesOf(keyValue)) - (known === undefined ? 0 : this.bytesOf(known));
-    }
-    return bytes;
+  private entryOf(keyValue: KeyValue): Entry {
+    return this.options.summarize?.(keyValue, this.bytesOf(keyValue)) ?? (keyValue as Entry);
+  }
+
+  private chargeOf(entry: KeyValue | KeySummary | undefined): number {
+    if (entry === undefined) return 0;
+    return entry instanceof KeySummary ? entry.bytes : this.bytesOf(entry);
   }
 
   private async load(): Promise<void> {
@@ -305,31 +307,43 @@ export class Mirror {
         const id = keyId(keyValue.key);
         const known = missing.get(id);
         missing.delete(id);
-        // After a restore, a revision may have been issued again for another value.
-        if (known?.modRevision !== keyValue.modRevision || Buffer.compare(known.value, keyValue.value) !== 0)
-          changes.push({ key: keyValue.key, keyValue });
+        if (known === undefined || !isSame(known, keyValue)) changes.push({ key: keyValue.key, keyValue });
       }
+      // Nobody reads the copy yet, so it need not be whole. If this load fails, the next one corrects it.
+      if (this.revision === 0 && this.options.summarize !== undefined) await this.store(changes.splice(0));
     }
-    for (const { key } of missing.values()) changes.push({ key, keyValue: null });
+    for (const id of missing.keys()) changes.push({ key: keyOfId(id), keyValue: null });
     this.unconfirmed = [{ revision, startMs }];
     await this.apply(changes, revision);
   }
 
-  private async apply(changes: readonly KeyChange[], revision: number): Promise<void> {
+  private apply(changes: readonly KeyChange[], revision: number): Promise<void> {
+    return this.store(changes, () => {
+      this.tooLarge = null;
+      this.revision = revision;
+      this.options.afterChanges?.(changes);
+      this.confirmReached();
+    });
+  }
+
+  /** Calls `onStored` at the moment at which the entries have changed. */
+  private async store(changes: readonly KeyChange[], onStored?: () => void): Promise<void> {
     if (this.signal.aborted) return;
-    const bytes = this.bytesAfter(changes);
+    const entries = changes.map(
+      ({ key, keyValue }) => [keyId(key), keyValue === null ? undefined : this.entryOf(keyValue)] as const,
+    );
+    let { bytes } = this;
+    for (const [id, entry] of new Map(entries))
+      bytes += this.chargeOf(entry) - this.chargeOf(this.entries.get(id));
     this.reserve(bytes);
     if (changes.length > 0 && this.options.beforeChanges !== undefined)
       await this.options.beforeChanges(changes);
-    for (const { key, keyValue } of changes) {
-      if (keyValue === null) this.entries.delete(keyId(key));
-      else this.entries.set(keyId(key), keyValue);
+    for (const [id, entry] of entries) {
+      if (entry === undefined) this.entries.delete(id);
+      else this.entries.set(id, entry);
     }
     this.bytes = bytes;
-    this.tooLarge = null;
-    this.revision = revision;
-    this.options.afterChanges?.(changes);
-    this.confirmReached();
+    onStored?.();
   }
 
   private async probeRegularly(): Promise<void> {
@@ -408,4 +422,10 @@ export class Mirror {
     this.error = error;
     this.notify();
   }
+}
+
+/** After a restore, a revision may have been issued again for another value. */
+function isSame(known: KeyValue | KeySummary, { modRevision, value }: KeyValue): boolean {
+  if (known.modRevision !== modRevision) return false;
+  return known instanceof KeySummary ? known.hasValue(value) : Buffer.compare(known.value, value) === 0;
 }

@@ -13,6 +13,7 @@ import { type Coordinator, checkErrorListener, type ErrorListener } from "./coor
 import { type EntryLease, EntryLeases } from "./entry-leases.ts";
 import { explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
+import { KeySummary } from "./key-summary.ts";
 import { cachedBytes, MapRoom, type Reservation } from "./map-room.ts";
 import { MapUpdates, type StoredJson } from "./map-updates.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
@@ -99,7 +100,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly prefix: string;
   private readonly options: SharedMapOptions<Value, Input>;
   private readonly staleAfterMs: number;
-  private readonly mirror: Mirror;
+  private readonly mirror: Mirror<KeySummary>;
   private readonly leases: EntryLeases;
   private readonly cache = new Map<string, Value>();
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
@@ -154,6 +155,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       probeEveryMs: this.staleAfterMs / 3,
       beforeChanges: (changes) => this.apply(changes),
       ownerBytes: cachedBytes,
+      summarize: (keyValue, bytes) => new KeySummary(keyValue, bytes),
       onTooLarge: (error) => this.report(error),
       afterChanges: (changes) => {
         for (const { key, keyValue } of changes) this.room.noteChange(decoder.decode(key), keyValue !== null);

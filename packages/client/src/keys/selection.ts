@@ -104,3 +104,8 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
 export function keyId(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }
+
+/** The inverse of {@link keyId}. */
+export function keyOfId(id: string): Uint8Array {
+  return Uint8Array.from(id, (character) => character.charCodeAt(0));
+}
