@@ -19,6 +19,7 @@ import {
   type NamedValue,
   UnsupportedValueError,
 } from "./value-codec.ts";
+import { ViewTable } from "./view-table.ts";
 
 /** Returns a copy of the result of `command`. If it throws or leaves an unsupported value, or if `check` throws, the state is unchanged. */
 export function runCommand<Result>(
@@ -36,6 +37,8 @@ export function runCommand<Result>(
   } catch (error) {
     transaction.undo();
     throw error;
+  } finally {
+    transaction.close();
   }
 }
 
@@ -45,6 +48,7 @@ export function runQuery<Result>(state: object, query: (state: never) => Result)
   try {
     return transaction.run(state, query);
   } finally {
+    transaction.close();
     transaction.undo();
   }
 }
@@ -59,8 +63,9 @@ type AnyMap = Map<unknown, unknown>;
 class Transaction implements ProxyHandler<object> {
   private readonly log: UndoLog;
   /** What the function got for each object of the state: a proxy, or the date or bytes themselves. */
-  private readonly views = new Map<object, object>();
-  private readonly targets = new Map<unknown, object>();
+  private readonly views = new ViewTable();
+  /** See {@link targetOf}. */
+  private probed: object | null = null;
   /** The values that the function has put into the state, and where. */
   private readonly added = new Set<unknown>();
   private readonly places: [container: object, key: unknown][] = [];
@@ -99,23 +104,32 @@ class Transaction implements ProxyHandler<object> {
     const values = places.map(
       ([container, key]): NamedValue => [`the state at …${describeKey(key)}`, getEntry(container, key)],
     );
-    const copies = copyValues(values, { unwrap: this.unwrap, keeps: (value) => this.views.has(value) });
+    const copies = copyValues(values, { unwrap: this.unwrap, keeps: this.isOld });
     for (const [at, [container, key]] of places.entries()) setEntry(container, key, copies[at]);
   }
 
   changes(): Changes {
     const { inserted, removed } = this.log;
-    return { inserted, removed, unwrap: this.unwrap, isOld: (value) => this.views.has(value) };
+    return { inserted, removed, unwrap: this.unwrap, isOld: this.isOld };
   }
 
   undo(): void {
     this.log.undo();
   }
 
+  close(): void {
+    this.views.close();
+  }
+
   // --- the proxies' traps
 
   get(target: object, key: string | symbol, proxy: object): unknown {
     this.checkOpen();
+    // Most reads are of data. Besides `__proto__` and `size`, the prototypes have only functions under string keys.
+    if (typeof key === "string" && key !== "__proto__") {
+      const value = (target as Record<string, unknown>)[key];
+      if (typeof value !== "function") return this.wrap(value);
+    }
     if (
       (key === Symbol.toStringTag || key === "constructor") &&
       (target instanceof Map || target instanceof Set)
@@ -133,7 +147,8 @@ class Transaction implements ProxyHandler<object> {
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
     this.checkOpen();
     const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
-    return descriptor && { ...descriptor, value: this.wrap(descriptor.value) };
+    if (descriptor !== undefined) descriptor.value = this.wrap(descriptor.value);
+    return descriptor;
   }
 
   set(target: object, key: string | symbol, value: unknown): boolean {
@@ -163,6 +178,11 @@ class Transaction implements ProxyHandler<object> {
       this.gaps.push([target, Number(key), Number(key) + 1]);
     }
     return this.log.delete(target, key);
+  }
+
+  isExtensible(target: object): boolean {
+    this.probed = target;
+    return Reflect.isExtensible(target);
   }
 
   defineProperty(): boolean {
@@ -288,7 +308,8 @@ class Transaction implements ProxyHandler<object> {
   // --- values that are read from and written to the state
 
   private wrap(value: unknown): unknown {
-    if (typeof value !== "object" || value === null || this.added.has(value)) return value;
+    if (typeof value !== "object" || value === null) return value;
+    if (this.places.length > 0 && this.added.has(value)) return value;
     this.checkOpen();
     let view = this.views.get(value);
     if (view !== undefined) return view;
@@ -298,17 +319,26 @@ class Transaction implements ProxyHandler<object> {
     } else {
       view = new Proxy(value, this);
     }
-    this.views.set(value, view);
-    this.targets.set(view, value);
+    this.views.add(value, view);
     return view;
   }
 
-  private readonly unwrap = (value: object): object => this.targets.get(value) ?? value;
+  /** The object of the state that a value is the view of. A proxy reveals it through a trap, which saves a table of all proxies. */
+  private targetOf(value: unknown): object | undefined {
+    if (typeof value !== "object" || value === null) return undefined;
+    this.probed = value;
+    Reflect.isExtensible(value);
+    return this.views.get(this.probed) === value ? this.probed : undefined;
+  }
+
+  private readonly unwrap = (value: object): object => this.targetOf(value) ?? value;
+
+  private readonly isOld = (value: object): boolean => this.views.get(value) !== undefined;
 
   private put(container: object, key: unknown, value: unknown): void {
     this.checkOpen();
     if (!isPrimitive(key)) throw keyError("a Map or Set in the state");
-    const existing = this.targets.get(value);
+    const existing = this.targetOf(value);
     if (existing === undefined && !isPrimitive(value)) {
       this.added.add(value);
       this.places.push([container, key]);

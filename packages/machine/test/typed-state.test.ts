@@ -9,7 +9,7 @@ import { randomStream } from "@quorate/testkit/random";
 import { defineMachine, type MachineVersion } from "../src/define-machine.ts";
 import { encodeEntry, type MachineOutcome, MachineRunner, type SnapshotReader } from "../src/index.ts";
 import { conflictOf, identityOf } from "../src/machine-identity.ts";
-import { runCommand } from "../src/transaction.ts";
+import { runCommand, runQuery } from "../src/transaction.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
   const data = runner.encode({ kind: "command", name, input });
@@ -485,4 +485,28 @@ test("shift, unshift and splice act as on a plain array, are undone, and record 
     assert.ok(!state.list.some((one) => given.includes(one)), "added objects are copied");
   }
   assert.deepEqual(state, plain);
+});
+
+test("large query: each object has one view, also around a nested query, and none outlives its query", () => {
+  const records = Array.from({ length: 5000 }, (_, id) => ({ id, limits: { seats: 1 } }));
+  const state = { records, byId: new Map(records.map((record) => [record.id, record])) };
+  type State = typeof state;
+  const before = shown(state);
+  let kept: State["records"] = [];
+  const last = runQuery(state, (outer: State) => {
+    kept = [...outer.records];
+    runQuery(state, (inner: State) => assert.notEqual(inner.records[4999], kept[4999]));
+    assert.ok(kept.every((record, id) => outer.byId.get(id) === record));
+    for (const { limits } of kept) limits.seats++;
+    return kept.at(-1);
+  });
+  assert.deepEqual(last, { id: 4999, limits: { seats: 2 } });
+  assert.equal(shown(state), before);
+  runQuery(state, (later: State) => {
+    assert.equal(later.records.toReversed()[0]?.id, 4999);
+    assert.throws(() => kept[4999]?.id, /used after/);
+  });
+  const keep = (later: State): void => void later.records.push(kept[0] as State["records"][number]);
+  assert.throws(() => runCommand(state, keep, () => undefined), /used after/);
+  assert.equal(shown(state), before);
 });

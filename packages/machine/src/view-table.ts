@@ -1,0 +1,67 @@
+/**
+ * Finds the view that a transaction has for an object of the state.
+ *
+ * A hash table would take most of the time of a large query. So each object gets a private field with its position in a list, which no
+ * other code can see, and which keeps nothing alive. The number that an earlier table has left there points to another object, or to none.
+ */
+
+/** Its subclasses add their private fields to the given object. */
+// oxlint-disable-next-line typescript/no-extraneous-class
+class Given {
+  constructor(value: object) {
+    return value;
+  }
+}
+
+class Positioned extends Given {
+  #position = 0;
+
+  static get(value: object): number {
+    return #position in value ? value.#position : 0;
+  }
+
+  static set(value: object, position: number): void {
+    (#position in value ? value : new Positioned(value)).#position = position;
+  }
+}
+
+/** Small lists need no copying as they grow, and are cheap to collect. */
+const chunkBits = 12;
+const chunkMask = (1 << chunkBits) - 1;
+
+let areFieldsTaken = false;
+
+/** See the top of this file. Tables must be closed in the reverse order of their creation. */
+export class ViewTable {
+  /** Only for a query inside another transaction, whose positions must stay. */
+  private readonly nested = areFieldsTaken ? new Map<object, object>() : null;
+  /** Each object, followed by its view. */
+  private last: object[] = [];
+  private readonly chunks = [this.last];
+  private length = 0;
+
+  constructor() {
+    areFieldsTaken = true;
+  }
+
+  get(value: object): object | undefined {
+    if (this.nested !== null) return this.nested.get(value);
+    const position = Positioned.get(value);
+    if (position >= this.length) return undefined;
+    const chunk = this.chunks[position >> chunkBits] as object[];
+    return chunk[position & chunkMask] === value ? chunk[(position & chunkMask) + 1] : undefined;
+  }
+
+  /** Adds an object that has no view yet. */
+  add(value: object, view: object): void {
+    if (this.nested !== null) return void this.nested.set(value, view);
+    if (this.last.length > chunkMask) this.chunks.push((this.last = []));
+    Positioned.set(value, this.length);
+    this.last.push(value, view);
+    this.length += 2;
+  }
+
+  close(): void {
+    if (this.nested === null) areFieldsTaken = false;
+  }
+}
