@@ -51,6 +51,11 @@ export function limitRuns(client: Client, runsMax: number): void {
   Client.coordinatorOf(client).runsMax = runsMax;
 }
 
+/** Lowers the number of keys from which a local copy counts as large, for simulation. */
+export function limitSmallCopies(client: Client, largeCopyKeysMin: number): void {
+  Client.coordinatorOf(client).largeCopyKeysMin = largeCopyKeysMin;
+}
+
 /** Whether a callback still runs under a hold, as after a `stopTimeoutMs`. */
 export function hasRunningWork(client: Client): boolean {
   return Client.hasRunningWork(client);

@@ -56,6 +56,8 @@ export class Coordinator {
   observer: Observer | null = null;
   /** How many runs each handler may have at once, and the declared schedules together. */
   runsMax = 1_000;
+  /** A mirror with fewer keys scans them at each probe, which costs less than a second message or the wait for a shared probe. */
+  largeCopyKeysMin = 1_000;
   /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
   private originAtMs: number | null = null;

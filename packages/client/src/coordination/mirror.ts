@@ -4,6 +4,9 @@
  * The copy always equals the store at one revision. A watch keeps it up to date, but a silent watch proves nothing, so
  * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
  *
+ * That read scans every key. A large copy instead reads only the store's revision, and has the watch report that it has reached it.
+ * It scans if the server's reports are not reliable, or do not arrive in time.
+ *
  * The copy counts against the memory budget. If a later revision does not fit, the copy stays whole at the last one that did, and is
  * loaded again from time to time.
  */
@@ -56,8 +59,8 @@ const pageSize = 1_000;
 const unconfirmedMax = 16;
 /** How long `sync` waits for the watch before it reads again. */
 const syncRetryMs = 200;
-/** For a smaller copy, a probe costs less than the wait for a shared one. */
-const sharedProbeKeysMin = 1000;
+/** A report can be too old: it may respond to an earlier request, or come from a member that lags. */
+const positionRequestsMax = 3;
 /** A KeyValue, its two arrays, and its place in the copy. A copy of summaries needs them too, whenever it is loaded again. */
 const entryOverheadBytes = 450;
 /** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
@@ -101,6 +104,13 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
   private updates = 0;
+  /** How many batches the watches have brought, and how many of those were positions. */
+  private batches = 0;
+  private positions = 0;
+  /** The session of the watch whose store is known to have the copy's history. */
+  private checkedSession: object | null = null;
+  /** Whether that session has failed to report its position in time, and has not reported it since. */
+  private isPositionLate = false;
   private lastProbe: Promise<unknown> = Promise.resolve();
   private nextProbe: Promise<number | null> | null = null;
 
@@ -116,6 +126,10 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   get size(): number {
     return this.entries.size;
+  }
+
+  private get isLarge(): boolean {
+    return this.size >= this.coordinator.largeCopyKeysMin;
   }
 
   /** See `Watch.session`. */
@@ -184,9 +198,9 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
       if (leftMs <= 0 || this.revision === 0)
         throw this.error ?? waitTimeout(`no current data ${withinText(timeoutMs)}`, caller.balancer);
       const { revision } = this;
-      const storeRevision = await (this.size < sharedProbeKeysMin
-        ? this.probe(leftMs, signal)
-        : this.probeTogether(leftMs, signal));
+      const storeRevision = await (this.isLarge
+        ? this.probeTogether(leftMs, signal)
+        : this.probe(leftMs, signal));
       if (storeRevision === null) return;
       if (storeRevision >= revision) target = Math.min(target, storeRevision);
       const hasNews = (): boolean => this.revision !== revision || this.revision >= target;
@@ -226,6 +240,11 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         if (this.isReloadDue) this.watch.close();
         for await (const batch of this.watch) {
           failures = 0;
+          this.batches++;
+          if (batch.kind === "progress") {
+            this.takePosition(batch.revision);
+            continue;
+          }
           // A read may have overtaken the watch. The changes in between cancel out, and would bring back deleted keys.
           if (batch.revision <= this.revision) continue;
           const changes = batch.events
@@ -240,6 +259,13 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         else await pause(clock, retryDelayMs(++failures, random), this.signal);
       }
     }
+  }
+
+  private takePosition(revision: number): void {
+    this.positions++;
+    this.isPositionLate = false;
+    this.revision = Math.max(this.revision, revision);
+    this.confirmReached();
   }
 
   private async awaitRetry(): Promise<void> {
@@ -370,7 +396,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     }
   }
 
-  /** A probe scans every key, so the callers that arrive during one share the next. */
+  /** A probe may scan every key, so the callers that arrive during one share the next. */
   private probeTogether(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
     const { caller } = this.coordinator;
     this.nextProbe ??= this.lastProbe.then(() => {
@@ -384,8 +410,72 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     });
   }
 
-  /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
+  /** Resolves to null if the copy has every change that was made before the call, and otherwise to the store's revision. */
   private async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
+    if (this.isLarge && (await this.confirmByWatch(timeoutMs, signal))) return null;
+    return this.scan(timeoutMs, signal);
+  }
+
+  /** Resolves to whether the watch has brought the copy to the store's revision. */
+  private async confirmByWatch(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const { watch, session, batches } = this;
+    if (watch === null || session === null || !watch.canReportPosition()) return false;
+    if (session === this.checkedSession && this.isPositionLate) {
+      watch.requestPosition();
+      return false;
+    }
+    const startMs = this.coordinator.clock.now();
+    const revision = await this.readRevision(session, timeoutMs, signal);
+    if (revision === null) return false;
+    // A stream that has been silent may belong to a store that no longer exists.
+    const isReached = (): boolean => this.revision >= revision && this.batches > batches;
+    const waitMs = Math.min(syncRetryMs, this.options.probeEveryMs / 2);
+    for (let requests = 0; this.session === session; requests++) {
+      if (isReached()) {
+        this.confirmAt(revision, startMs);
+        return true;
+      }
+      if (requests === positionRequestsMax || this.isPositionLate) break;
+      const { positions } = this;
+      watch.requestPosition();
+      this.isPositionLate = !(await this.until(
+        () => isReached() || this.positions > positions,
+        waitMs,
+        signal,
+      ));
+    }
+    return false;
+  }
+
+  /**
+   * Resolves to the store's revision, or to null if its history may differ from the copy's. A new session can be with a restored store
+   * that has issued the copy's revision again, so its first read counts the keys at that revision.
+   */
+  private async readRevision(
+    session: object,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<number | null> {
+    const { revision, size, prefix } = this;
+    const isChecked = session === this.checkedSession;
+    const request = isChecked
+      ? rangeRequest({ key: prefix }, { countOnly: true })
+      : rangeRequest({ prefix }, { countOnly: true, revision });
+    try {
+      const { header, count } = await rangeCall(this.coordinator.caller, { timeoutMs, signal })(request);
+      if (revisionOf(header) < revision || (!isChecked && count !== size)) return null;
+      this.checkedSession = session;
+      this.isPositionLate &&= isChecked;
+      return revisionOf(header);
+    } catch (error) {
+      const { code } = toClientError(error);
+      if (code === "compacted" || code === "future-revision") return null;
+      throw error;
+    }
+  }
+
+  /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
+  private async scan(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
     const { revision, size, prefix, updates } = this;
     const startMs = this.coordinator.clock.now();
     // No key was written since, and none is missing.
@@ -402,9 +492,14 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     const isUnchanged = this.updates === updates && !this.isUpdating;
     const isEqual = isUnchanged && result.succeeded && result.results[0].count === size;
     if (isEqual) this.revision = Math.max(this.revision, result.revision);
-    this.unconfirmed = [...this.unconfirmed.slice(-unconfirmedMax), { revision: result.revision, startMs }];
-    this.confirmReached();
+    this.confirmAt(result.revision, startMs);
     return isEqual ? null : result.revision;
+  }
+
+  /** Records that a read that began at `startMs` has found the store at this revision. */
+  private confirmAt(revision: number, startMs: number): void {
+    this.unconfirmed = [...this.unconfirmed.slice(-unconfirmedMax), { revision, startMs }];
+    this.confirmReached();
   }
 
   private confirmReached(): void {

@@ -214,12 +214,12 @@ export class Subscription {
     this.push({ kind: "events", events: noEvents, revision: 0, fromRevision: 0, response }, response.events);
   }
 
-  /** Records that nothing changed up to this revision. `isSure`: a later stream may safely resume after it. */
-  progress(revision: number, isSure = true): void {
+  /** Records that nothing changed up to this revision. `isSure`: a later stream may safely resume after it. `isRequested`: see `Watch.requestPosition`. */
+  progress(revision: number, isSure = true, isRequested = false): void {
     if (revision < this.nextRevision - 1 || this.tail.length > 0) return;
     this.seenRevision = Math.max(this.seenRevision, revision);
     if (isSure) this.nextRevision = revision + 1;
-    if (this.options.withProgress !== true) return;
+    if (!isRequested && this.options.withProgress !== true) return;
     this.push({ kind: "progress", events: noEvents, revision, fromRevision: 0 }, []);
   }
 

@@ -12,7 +12,7 @@ import { conceal } from "../calls/token.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { toWireRange } from "../keys/selection.ts";
 import { type RawWatch, Subscription, type WatchOptions } from "./subscription.ts";
-import { reportsProgressInOrder, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
+import { readVersion, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
 
 /** Stream errors that a retry cannot fix. */
 const lastingCodes: ReadonlySet<string> = new Set([
@@ -88,12 +88,17 @@ export class WatchHub {
 
   /** Requests a progress notification. Watches with `withProgress` receive it once all watches have caught up. */
   requestProgress(): void {
-    const stream = this.stream;
-    if (stream === null) return;
-    const metadata = callMetadata(this.token, false);
-    void stream.requestProgress(() =>
-      reportsProgressInOrder(stream.endpoint, metadata, this.caller.settings),
-    );
+    void this.stream?.requestProgress();
+  }
+
+  /** See `Watch.canReportPosition`. @internal */
+  canReportPositions(): boolean {
+    return this.stream?.canReportPositions() ?? false;
+  }
+
+  /** See `Watch.requestPosition`. @internal */
+  requestPosition(subscription: Subscription): void {
+    this.stream?.requestPosition(subscription);
   }
 
   /** Closes all watches without an error. */
@@ -179,6 +184,7 @@ export class WatchHub {
 
   private owner(endpoint: Endpoint): WatchStreamOwner {
     return {
+      readVersion: () => readVersion(endpoint, callMetadata(this.token, false), this.caller.settings),
       onAlive: () => this.onAlive(endpoint),
       onLoss: (untilMs) => this.caller.noteLoss(untilMs),
       onConfirmed: (subscription, clusterId, revision) => {

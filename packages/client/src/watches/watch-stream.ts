@@ -27,8 +27,10 @@ import { revisionOf } from "../keys/operation.ts";
 import type { Settings } from "../settings.ts";
 import { allWatchesId, Subscription } from "./subscription.ts";
 
-/** The events that a stream reports to the hub. */
+/** What a stream needs from the hub, and the events that it reports. */
 export type WatchStreamOwner = {
+  /** See {@link readVersion}. */
+  readVersion(): Promise<string | null>;
   /** The first response has arrived. */
   onAlive(): void;
   /** Called before each response is handled, with `lostUntilMs` of its header. */
@@ -71,8 +73,12 @@ export class WatchStream {
   private readonly byId = new Map<bigint, Creation>();
   private readonly bySubscription = new Map<Subscription, Creation>();
   private isAlive = false;
-  /** Whether the server orders progress notifications with events; null until known. */
-  private isOrdered: boolean | null = null;
+  /** The server's version; null if it does not report one, and undefined until known. */
+  private version: string | null | undefined;
+  private versionRead: Promise<void> | null = null;
+  /** Until the program has requested progress, notifications reach only the watches that have requested their position. */
+  private isProgressWanted = false;
+  private readonly positionsWanted = new WeakSet<Creation>();
   private probe: Probe | null = null;
   /** A notification arrived during a probe, whose revision may be too old for it. */
   private isAskedAgain = false;
@@ -127,10 +133,25 @@ export class WatchStream {
     if (creation.id !== null) this.sendCancel(creation.id);
   }
 
-  /** Requests the progress of all watches. `askOrder` finds out whether the server orders it with events. */
-  async requestProgress(askOrder: () => Promise<boolean>): Promise<void> {
-    this.isOrdered ??= await askOrder();
-    this.send({ case: "progressRequest", value: WatchProgressRequest.create() });
+  /** Requests the progress of all watches. */
+  async requestProgress(): Promise<void> {
+    if (this.version === undefined) await this.learnVersion();
+    this.isProgressWanted = true;
+    this.sendProgressRequest();
+  }
+
+  /** See `Watch.canReportPosition`. */
+  canReportPositions(): boolean {
+    void this.learnVersion();
+    return typeof this.version === "string" && hasReliableProgress(this.version);
+  }
+
+  /** See `Watch.requestPosition`. */
+  requestPosition(subscription: Subscription): void {
+    const creation = this.bySubscription.get(subscription);
+    if (creation === undefined || !this.canReportPositions()) return;
+    this.positionsWanted.add(creation);
+    this.sendProgressRequest();
   }
 
   /** Closes the stream without notifying the owner. */
@@ -141,6 +162,15 @@ export class WatchStream {
 
   private send(requestUnion: NonNullable<WatchRequest["requestUnion"]>): void {
     this.stream.send(WatchRequest.create({ requestUnion }));
+  }
+
+  private learnVersion(): Promise<void> {
+    this.versionRead ??= this.owner.readVersion().then((version) => void (this.version = version));
+    return this.versionRead;
+  }
+
+  private sendProgressRequest(): void {
+    this.send({ case: "progressRequest", value: WatchProgressRequest.create() });
   }
 
   private sendCancel(watchId: bigint): void {
@@ -208,9 +238,13 @@ export class WatchStream {
       return;
     }
     if (watchId === allWatchesId) {
-      const confirmed = [...this.bySubscription.values()].filter(({ id }) => id !== null);
+      const confirmed = [...this.bySubscription.values()].filter(
+        (creation) => creation.id !== null && (this.isProgressWanted || this.positionsWanted.has(creation)),
+      );
       for (const { subscription } of confirmed) subscription.forward(response);
-      if (this.isOrdered === false) this.prove(revisionOf(header), confirmed);
+      // A server that does not report its version is newer, because newer ones require a login for it.
+      if (typeof this.version === "string" && !isOrdered(this.version))
+        this.prove(revisionOf(header), confirmed);
       else for (const creation of confirmed) this.reportProgress(creation, revisionOf(header), true);
       return;
     }
@@ -227,8 +261,9 @@ export class WatchStream {
     this.owner.onTaken(creation.subscription);
   }
 
-  private reportProgress({ subscription }: Creation, revision: number, isSure: boolean): void {
-    subscription.progress(revision, isSure);
+  private reportProgress(creation: Creation, revision: number, isSure: boolean): void {
+    const { subscription } = creation;
+    subscription.progress(revision, isSure, this.positionsWanted.has(creation));
     this.owner.onTaken(subscription);
   }
 
@@ -264,7 +299,7 @@ export class WatchStream {
       this.prove(probe.revision, behind);
     } else if (this.isAskedAgain) {
       this.isAskedAgain = false;
-      this.send({ case: "progressRequest", value: WatchProgressRequest.create() });
+      this.sendProgressRequest();
     }
   }
 
@@ -290,24 +325,32 @@ export class WatchStream {
 
 const { status } = maintenanceService.methods;
 
-/**
- * Whether a server orders its response to a progress request with the events. etcd before 3.4.25 and 3.5.8 responds at once,
- * while events of earlier revisions are still queued (https://github.com/etcd-io/etcd/issues/15220), so a client that trusts
- * the response can skip those events. A server that does not report its version is newer, because newer ones require a login
- * for it. Never rejects.
- */
-export async function reportsProgressInOrder(
+/** Resolves to the version of etcd's API that a server reports, or to null. Never rejects. */
+export async function readVersion(
   endpoint: Endpoint,
   metadata: CallMetadata,
   { requestTimeoutMs }: Settings,
-): Promise<boolean> {
+): Promise<string | null> {
   const limits = { timeoutMs: requestTimeoutMs, signal: null };
   const message = encodeToBuffer(status, StatusRequest.create());
   const response = await endpoint.connection.unary(status, message, metadata, limits).catch(() => null);
-  return response === null || isOrdered(response.version);
+  return response?.version ?? null;
 }
 
-/** Whether a server of this version orders progress notifications with events. */
+/**
+ * Whether a read may rely on this version's watches alone. Releases of etcd 3.4 and 3.5 that order their notifications can still lose
+ * events, which a notification then hides. Quorate reports 3.7.
+ */
+export function hasReliableProgress(version: string): boolean {
+  const [major = 0, minor = 0] = version.split(".").map(Number);
+  return major > 3 || (major === 3 && minor > 5);
+}
+
+/**
+ * Whether a server of this version orders its response to a progress request with the events. etcd before 3.4.25 and 3.5.8 responds at
+ * once, while events of earlier revisions are still queued (https://github.com/etcd-io/etcd/issues/15220), so a client that trusts the
+ * response can skip those events.
+ */
 export function isOrdered(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split(/[.+-]/).map(Number);
   if (major !== 3 || minor > 5) return major > 3 || minor > 5;

@@ -45,6 +45,16 @@ export class Watch implements AsyncIterable<WatchBatch>, AsyncDisposable {
     return this.hub.sessionOf(this.subscription);
   }
 
+  /** Whether the server of this session is known to report positions reliably. The first call begins to find out. @internal */
+  canReportPosition(): boolean {
+    return this.hub.canReportPositions();
+  }
+
+  /** Requests a `progress` batch for this watch alone. None arrives unless {@link canReportPosition}, nor while any watch lags. @internal */
+  requestPosition(): void {
+    this.hub.requestPosition(this.subscription);
+  }
+
   /** Closes the watch. A loop over it ends without an error. */
   close(): void {
     this.signal?.removeEventListener("abort", this.abort);

@@ -3,7 +3,7 @@
  */
 
 import { type Client, ClientError, type ClientErrorCode, type Hold, type MultiPermit } from "@quorate/client";
-import { limitRuns, observe } from "@quorate/client/embedded";
+import { limitRuns, limitSmallCopies, observe } from "@quorate/client/embedded";
 import { type Clock, type FullClock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
@@ -109,6 +109,8 @@ export class Replica {
     });
     // A third of the replicas are full with one run.
     if (this.ttlMs === 3000) limitRuns(this.client, 1);
+    // The others treat their copies as large from the second key.
+    else limitSmallCopies(this.client, 2);
     const ignore = (): void => undefined;
     observe(this.client, {
       onUnhandled: ignore,
