@@ -279,10 +279,12 @@ function tagOf(value: object): number | null {
     : null;
 }
 
-/** Whether an object of a state holds no other values. */
+/** Fake timers replace the global class. */
+const RealDate = Date;
+
+/** Whether an object of a state holds no other values. A query calls this for each object, where {@link tagOf} would be too slow. */
 export function isLeaf(value: object): value is Date | Uint8Array {
-  const tag = tagOf(value);
-  return tag === Tag.date || tag === Tag.bytes;
+  return value instanceof RealDate || ArrayBuffer.isView(value);
 }
 
 const pathStepsMax = 20;
