@@ -87,9 +87,15 @@ export class Checkpointer {
       const [epoch, digest] = [this.follower.state?.seal?.epoch, current()?.digest];
       return digest !== undefined && (this.vote?.epoch !== epoch || this.vote?.digest !== digest);
     };
-    while (await this.context.until(isNew)) {
+    // A restored store can begin the same epoch again, with another state.
+    const isUndone = (): boolean => {
+      const { state } = this.follower;
+      return this.vote !== null && state !== null && (state.seal ?? state.head).epoch < this.vote.epoch;
+    };
+    while (await this.context.until(() => isNew() || isUndone())) {
       const seal = this.follower.state?.seal;
       if (seal?.encoded) this.vote = { epoch: seal.epoch, digest: seal.encoded.digest };
+      else if (isUndone()) this.vote = null;
       this.replicas.publish();
     }
   }
