@@ -6,7 +6,7 @@
  */
 
 /** Its subclasses add their private fields to the given object. */
-// oxlint-disable-next-line typescript/no-extraneous-class
+// oxlint-disable-next-line typescript/no-extraneous-class -- only a base class can supply the object
 class Given {
   constructor(value: object) {
     return value;
