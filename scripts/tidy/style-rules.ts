@@ -53,6 +53,9 @@ const constructRemedies: Readonly<Record<ConstructFact["kind"], string>> = {
   "test-mark": "run it; or skip inside the test, with a reason that says what is absent.",
 };
 
+/** Only a derived class can add a private field to an existing object, which halves the time of a large read there. */
+const privateFieldFile = "packages/machine/src/view-table.ts";
+
 const bannedComments: readonly { readonly pattern: RegExp; readonly remedy: string }[] = [
   { pattern: /\b(?:TODO|FIXME|XXX|HACK)\b/, remedy: "do it now, or file an issue." },
   { pattern: /@ts-(?:ignore|nocheck|expect-error)\b/, remedy: "mend the type." },
@@ -68,6 +71,7 @@ export function checkConstructs(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     for (const { kind, text, line } of facts.constructs) {
+      if (kind === "inheritance" && file === privateFieldFile) continue;
       const message = `${text} is not used here.`;
       findings.push({ file, line, rule: kind, message, remedy: constructRemedies[kind] });
     }
