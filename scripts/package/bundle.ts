@@ -2,7 +2,7 @@
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
  * share. Dependencies from npm stay dependencies, except for gRPC and the OpenTelemetry SDK.
  *
- * `quorate serve` and the member of `join()` are bundled separately, by `server-script.ts`.
+ * `quorate serve` and the member of `join()` are bundled separately, by `start-scripts.ts`.
  */
 
 import { execFileSync } from "node:child_process";
@@ -18,7 +18,7 @@ import {
   type Plugin,
 } from "esbuild";
 import { linkLibraries, writeLibraries } from "./inlined-libraries.ts";
-import { serverEntries, writeServerScript } from "./server-script.ts";
+import { serverEntries, writeServerScript } from "./start-scripts.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
 
