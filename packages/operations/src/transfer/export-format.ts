@@ -88,8 +88,8 @@ const id = v.pipe(
 );
 const bytes = v.pipe(
   string,
-  v.check((text) => Buffer.from(text, "base64").toString("base64") === text, "is not valid base64"),
-  v.transform((text) => Uint8Array.from(Buffer.from(text, "base64"))),
+  v.transform(fromBase64),
+  v.custom<Uint8Array>((decoded) => decoded !== null, "is not valid base64"),
 );
 const fields = <const Entries extends v.ObjectEntries>(entries: Entries) => v.object(entries, "is missing");
 const metadata = { createRevision: count, modRevision: count, version: count, lease: v.optional(id, "0") };
@@ -104,6 +104,32 @@ const schemas = {
 
 /** Parses a line. @throws OperationError `invalid-input`, without the line number */
 export function parseLine(text: string): ExportLine {
+  const record = readUsualRecord(text);
+  return record === null ? parseAnyLine(text) : { kind: "record", record };
+}
+
+/** A key without encryption, exactly as {@link formatLine} writes it. Fifteen digits are a safe integer. */
+const usualRecord =
+  /^\{"key":"([^"]*)","value":"([^"]*)","createRevision":(0|[1-9]\d{0,14}),"modRevision":(0|[1-9]\d{0,14}),"version":(0|[1-9]\d{0,14})(?:,"lease":"([0-9a-f]{1,16})")?\}$/;
+
+/** Nearly every line has this form, and an import parses each three times. Null for any other line, valid or not. */
+function readUsualRecord(text: string): ExportRecord | null {
+  const match = usualRecord.exec(text);
+  if (match === null) return null;
+  const key = fromBase64(match[1] ?? "");
+  const value = fromBase64(match[2] ?? "");
+  if (key === null || value === null) return null;
+  return {
+    key,
+    value,
+    createRevision: Number(match[3]),
+    modRevision: Number(match[4]),
+    version: Number(match[5]),
+    lease: match[6] === undefined ? 0n : BigInt(`0x${match[6]}`),
+  };
+}
+
+function parseAnyLine(text: string): ExportLine {
   let plain: unknown;
   try {
     checkJsonLimits(text);
@@ -145,6 +171,13 @@ function read<Output>(schema: v.GenericSchema<unknown, Output>, plain: object): 
   if (result.success) return result.output;
   const [issue] = result.issues;
   throw new OperationError("invalid-input", `"${v.getDotPath(issue)}" ${issue.message}`);
+}
+
+/** Null unless the text is canonical base64. Small results share Node's buffer pool. */
+function fromBase64(text: string): Uint8Array | null {
+  const decoded = Buffer.from(text, "base64");
+  if (decoded.toString("base64") !== text) return null;
+  return new Uint8Array(decoded.buffer, decoded.byteOffset, decoded.length);
 }
 
 function toBase64(bytes: Uint8Array): string {

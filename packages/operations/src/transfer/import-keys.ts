@@ -18,9 +18,9 @@ import {
   ImportWriter,
   keepWanted,
   type LeaseMode,
-  readPresent,
 } from "./import-writer.ts";
 import { splitBatches } from "./record-batches.ts";
+import { TargetReader } from "./target-reader.ts";
 
 /** Options of {@link importKeys}. Progress has the phases `import` and `verify`, and counts keys. */
 export type ImportOptions = OperationOptions & {
@@ -168,13 +168,14 @@ async function verifyImport(
   { prefix, leases: leaseMode, signal, onProgress }: ImportSettings,
   keptConflicts: number,
 ): Promise<ImportVerification> {
+  const target = new TargetReader(client);
   let done = 0;
   const counts = { equal: 0, missing: 0, different: 0, expired: 0 };
   const examples: string[] = [];
   for await (const page of source.pages()) {
     for (const batch of splitBatches(await keepWanted(source, leaseMode, page))) {
       signal.throwIfAborted();
-      const present = await readPresent(client, batch);
+      const present = await target.read(batch);
       for (const [index, record] of batch.entries()) {
         const found = present[index] ?? null;
         const isLeased = leaseMode === "keep" && record.lease !== 0n;

@@ -3,8 +3,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { createInterface } from "node:readline";
-import { Readable } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
 import { getHeapStatistics } from "node:v8";
 import { toWireRange } from "@quorate/client";
 import { notUtf8Text } from "@quorate/foundation/bounded-read";
@@ -97,15 +96,16 @@ async function* filePages(
 ): AsyncGenerator<readonly ExportRecord[], void, undefined> {
   let page: ExportRecord[] = [];
   let bytes = 0;
-  for await (const { line } of readLines(file)) {
-    if (line.kind !== "record" || !startsWith(line.record.key, prefix)) continue;
-    page.push(line.record);
-    bytes += line.record.key.length + line.record.value.length;
-    if (page.length < pageRecords && bytes < pageBytes) continue;
-    yield page;
-    page = [];
-    bytes = 0;
-  }
+  for await (const lines of readLines(file))
+    for (const { line } of lines) {
+      if (line.kind !== "record" || !startsWith(line.record.key, prefix)) continue;
+      page.push(line.record);
+      bytes += line.record.key.length + line.record.value.length;
+      if (page.length < pageRecords && bytes < pageBytes) continue;
+      yield page;
+      page = [];
+      bytes = 0;
+    }
   yield page;
 }
 
@@ -123,30 +123,31 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
   let all = 0;
   let wanted = 0;
   let end: Extract<ExportLine, { kind: "end" }> | null = null;
-  for await (const { line, text, number } of readLines(file)) {
-    if (end !== null)
-      throw new OperationError(
-        "invalid-input",
-        `${path}: line ${number}: unexpected data after the final line`,
-      );
-    if ((header === null) !== (line.kind === "header")) {
-      throw new OperationError(
-        "invalid-input",
-        `${path}: line ${number}: ${header === null ? "the header is missing" : "a second header"}`,
-      );
+  for await (const lines of readLines(file))
+    for (const { line, text, number } of lines) {
+      if (end !== null)
+        throw new OperationError(
+          "invalid-input",
+          `${path}: line ${number}: unexpected data after the final line`,
+        );
+      if ((header === null) !== (line.kind === "header")) {
+        throw new OperationError(
+          "invalid-input",
+          `${path}: line ${number}: ${header === null ? "the header is missing" : "a second header"}`,
+        );
+      }
+      if (line.kind === "end") {
+        end = line;
+        continue;
+      }
+      hash.update(`${text}\n`);
+      if (line.kind === "header") header = line.header;
+      else if (line.kind === "lease") leases.set(line.id, line.ttlSeconds);
+      else {
+        all += 1;
+        if (startsWith(line.record.key, prefix)) wanted += 1;
+      }
     }
-    if (line.kind === "end") {
-      end = line;
-      continue;
-    }
-    hash.update(`${text}\n`);
-    if (line.kind === "header") header = line.header;
-    else if (line.kind === "lease") leases.set(line.id, line.ttlSeconds);
-    else {
-      all += 1;
-      if (startsWith(line.record.key, prefix)) wanted += 1;
-    }
-  }
   if (header === null || end === null || end.keys !== all) {
     throw new OperationError(
       "invalid-input",
@@ -172,42 +173,58 @@ function lineLengthMax(): number {
 async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string, void, undefined> {
   const buffer = Buffer.alloc(256 * 1024);
   // Not fatal: the checksum covers every character, and an error of the parser names its line.
-  const decoder = new TextDecoder();
+  const decoder = new StringDecoder();
   const checkLines = lineLimiter(lineLengthMax());
   for (let position = 0; ; ) {
     signal.throwIfAborted();
     const bytesRead = await handle.read(buffer, position);
     position += bytesRead;
-    const text = decoder.decode(buffer.subarray(0, bytesRead), { stream: bytesRead > 0 });
+    const text = bytesRead > 0 ? decoder.write(buffer.subarray(0, bytesRead)) : decoder.end();
     checkLines(text);
     yield text;
     if (bytesRead === 0) return;
   }
 }
 
-/** Blank lines, and spaces around a line, are ignored and do not count for the checksum. */
-async function* readLines(file: ExportFile): AsyncGenerator<NumberedLine, void, undefined> {
-  const { path } = file;
-  const input = Readable.from(readText(file));
-  const lines = createInterface({ input, crlfDelay: Infinity });
-  let number = 0;
+/** Yields the whole lines of each read. A line ends with LF, CR LF or CR, or with the file. */
+async function* splitLines(file: ExportFile): AsyncGenerator<readonly string[], void, undefined> {
+  let rest = "";
+  let isAfterReturn = false;
   try {
-    for await (const saved of lines) {
-      number += 1;
-      const text = saved.trim();
-      if (text !== "") yield { line: parseNumbered(path, text, number), text, number };
+    for await (const text of readText(file)) {
+      if (text === "") continue;
+      const fresh: string = isAfterReturn && text.startsWith("\n") ? text.slice(1) : text;
+      isAfterReturn = text.endsWith("\r");
+      const lines = fresh.split(fresh.includes("\r") ? /\r\n?|\n/ : "\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop() ?? "";
+      yield lines;
     }
   } catch (cause) {
     if (cause instanceof OperationError) throw cause;
     throw new OperationError(
       cause instanceof InputLimitError ? "invalid-input" : "io",
-      `${path}: ${messageOf(cause)}`,
+      `${file.path}: ${messageOf(cause)}`,
       { cause },
     );
-  } finally {
-    lines.close();
-    input.destroy();
   }
+  yield [rest];
+}
+
+/**
+ * Yields the lines of each read, which are parsed as they are taken. Blank lines, and spaces around a line, are ignored and do
+ * not count for the checksum.
+ */
+async function* readLines(file: ExportFile): AsyncGenerator<Iterable<NumberedLine>, void, undefined> {
+  let number = 0;
+  function* parse(lines: readonly string[]): Generator<NumberedLine, void, undefined> {
+    for (const saved of lines) {
+      number += 1;
+      const text = saved.trim();
+      if (text !== "") yield { line: parseNumbered(file.path, text, number), text, number };
+    }
+  }
+  for await (const lines of splitLines(file)) yield parse(lines);
 }
 
 function parseNumbered(path: string, text: string, number: number): ExportLine {

@@ -2,7 +2,7 @@
  * Writes the keys of an import so that it can be interrupted and repeated: keys that are already present are left alone, and
  * concurrent writes by other clients are not lost.
  *
- * Each batch of keys is read in one transaction. The differences are written in a second, on the condition that nothing changed.
+ * Each batch of keys is read at one revision. The differences are written in one transaction, on the condition that nothing changed.
  */
 
 import {
@@ -14,7 +14,6 @@ import {
   LeaseGrantRequest,
   leaseService,
   PutRequest,
-  RangeRequest,
   RequestOp,
   TxnRequest,
 } from "@quorate/etcd-api";
@@ -25,6 +24,7 @@ import { messageOf, quote } from "../text.ts";
 import type { ExportRecord } from "./export-format.ts";
 import type { ImportSource } from "./import-source.ts";
 import { splitBatches } from "./record-batches.ts";
+import { TargetReader } from "./target-reader.ts";
 
 /** What to do with a key that has a lease: grant the same lease in the target, drop the lease, or skip the key. */
 export type LeaseMode = "keep" | "drop" | "skip";
@@ -51,6 +51,7 @@ const concurrency = 4;
 export class ImportWriter {
   readonly counts: ImportCounts = { read: 0, written: 0, unchanged: 0, skipped: 0, conflicts: 0, leases: 0 };
   private readonly client: RpcClient;
+  private readonly target: TargetReader;
   private readonly source: ImportSource;
   private readonly leaseMode: LeaseMode;
   private readonly conflictMode: ConflictMode;
@@ -58,6 +59,7 @@ export class ImportWriter {
 
   constructor(client: RpcClient, source: ImportSource, leaseMode: LeaseMode, conflictMode: ConflictMode) {
     this.client = client;
+    this.target = new TargetReader(client);
     this.source = source;
     this.leaseMode = leaseMode;
     this.conflictMode = conflictMode;
@@ -80,7 +82,7 @@ export class ImportWriter {
 
   private async writeBatch(batch: readonly ExportRecord[]): Promise<void> {
     for (let attempt = 1; ; attempt++) {
-      const present = await readPresent(this.client, batch);
+      const present = await this.target.read(batch);
       const plan = batch.map((record, index) => this.plan(record, present[index] ?? null));
       const writes = plan.filter((each) => each.action === "write");
       if (writes.length === 0 || (await this.commit(writes))) {
@@ -182,18 +184,4 @@ export async function keepWanted(
     if (isWanted) wanted.push(record);
   }
   return wanted;
-}
-
-/** Reads one batch of keys from the target, in order; null for an absent key. */
-export async function readPresent(
-  client: RpcClient,
-  records: readonly ExportRecord[],
-): Promise<readonly (KeyValue | null)[]> {
-  const success = records.map(({ key }) => {
-    return RequestOp.create({ request: { case: "requestRange", value: RangeRequest.create({ key }) } });
-  });
-  const { responses } = await client.rpc(kvService.methods.txn, TxnRequest.create({ success }));
-  return responses.map(({ response }) =>
-    response?.case === "responseRange" ? (response.value.kvs[0] ?? null) : null,
-  );
 }
