@@ -2,7 +2,7 @@
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
  * share. Dependencies from npm stay dependencies, except for gRPC and the OpenTelemetry SDK.
  *
- * `quorate serve` and the member of `join()` are bundled separately, by `start-scripts.ts`.
+ * `quorate serve`, the client commands and the member of `join()` are bundled separately, by `start-scripts.ts`.
  */
 
 import { execFileSync } from "node:child_process";
@@ -18,7 +18,7 @@ import {
   type Plugin,
 } from "esbuild";
 import { linkLibraries, writeLibraries } from "./inlined-libraries.ts";
-import { serverEntries, writeServerScript } from "./start-scripts.ts";
+import { scriptSources, writeStartScripts } from "./start-scripts.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
 
@@ -52,11 +52,15 @@ const linkPages: Plugin = {
 /** Every entry that needs the traced files reaches this module. */
 const lmdbModule = join(root, "packages/store/src/backend/lmdb-file.ts");
 
-/** Makes the command and the thread of `join()` import the separate bundle of the server. */
-const linkServe: Plugin = {
-  name: "serve",
+/** Makes the command and the thread of `join()` import the separate scripts. */
+const linkScripts: Plugin = {
+  name: "scripts",
   setup(setup) {
     setup.onResolve({ filter: /\/run-serve\.ts$/ }, () => ({ path: "./serve.js", external: true }));
+    setup.onResolve({ filter: /\/run-client-command\.ts$/ }, () => ({
+      path: "./command.js",
+      external: true,
+    }));
     setup.onResolve({ filter: /^\.\/run-member\.ts$/ }, () => ({
       path: "./serve-member.js",
       external: true,
@@ -168,8 +172,8 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     chunkNames: "shared-[hash]",
     logLevel: "warning",
   };
-  const servers = Object.values(serverEntries).map(({ source }) => join(root, source));
-  const sources = [...Object.values(entries), ...programs.values(), ...servers];
+  const scripted = scriptSources.map((source) => join(root, source));
+  const sources = [...Object.values(entries), ...programs.values(), ...scripted];
   await build({
     ...options,
     stdin: { contents: sources.map((path) => `import(${JSON.stringify(path)});`).join(""), resolveDir: root },
@@ -179,16 +183,16 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
   });
   const urls = placeUrls(programs, folders, false);
   rmSync(outputDir, { recursive: true, force: true });
-  const [{ metafile }, script] = await Promise.all([
+  const [{ metafile }, scripts] = await Promise.all([
     build({
       ...options,
       metafile: true,
       entryPoints: { ...entries, ...Object.fromEntries(programs) },
-      plugins: [...links, urls, linkServe],
+      plugins: [...links, urls, linkScripts],
     }),
-    writeServerScript(root, outputDir, { ...options, plugins: [...links, urls] }),
+    writeStartScripts(root, outputDir, { ...options, plugins: [...links, urls] }),
   ]);
-  await writeLibraries(root, outputDir, external, [metafile, script, await scanPages()]);
+  await writeLibraries(root, outputDir, external, [metafile, ...scripts, await scanPages()]);
   writeTracedFiles(root, outputDir);
   for (const [module, file] of pageModules) writeFileSync(join(outputDir, file), await builtPage(module));
   for (const folder of folders) cpSync(folder, join(outputDir, basename(folder)), { recursive: true });

@@ -17,8 +17,9 @@ const checksumBytes = 4;
 
 /**
  * Runs an ASCII script and returns its exports. If it has no valid cache, it gets a function `saveScriptCache`, whose first call writes one.
+ * @param variant uses that run different parts of the script each have a cache, under this name
  */
-export function loadScript(url: URL): unknown {
+export function loadScript(url: URL, variant: string): unknown {
   const path = fileURLToPath(url);
   const require = modules.createRequire(path);
   const folder = modules.getCompileCacheDir?.();
@@ -27,7 +28,7 @@ export function loadScript(url: URL): unknown {
   const vm = process.getBuiltinModule("node:vm");
   const source = readAsFunction(path);
   const seed = crc32(source);
-  const file = `${folder}/quorate-${crc32(path).toString(16)}`;
+  const file = `${folder}/quorate-${crc32(path + variant).toString(16)}`;
   const cachedData = readCache(file, (code) => crc32(code, seed));
   const script = new vm.Script(source.toString("latin1"), { filename: path, cachedData });
   const isCached = cachedData !== undefined && !script.cachedDataRejected;

@@ -14,13 +14,11 @@ if (words[0] === "serve") {
 } else if (words.length === 1 && /^(?:version|--?version|-V)$/.test(words[0] ?? "")) {
   const { printVersions } = await import("./version-text.ts");
   printVersions();
+} else if (words.some((word) => /^(?:serve|cluster|sim|lab)$/.test(word))) {
+  // These may need `import()`, which the package's script of the client commands cannot use.
+  const { runCommand } = await import("./run-command.ts");
+  await runCommand();
 } else {
-  const [{ rawArguments }, { runProgram }, { makeSingleCommand }] = await Promise.all([
-    import("./raw-arguments.ts"),
-    import("./program.ts"),
-    import("./single-command.ts"),
-  ]);
-  const args = rawArguments();
-  const single = await makeSingleCommand(args);
-  await runProgram(single ?? (await import("./whole-program.ts")).makeWholeProgram(), args);
+  const { runClientCommand } = await import("./run-client-command.ts");
+  await runClientCommand();
 }

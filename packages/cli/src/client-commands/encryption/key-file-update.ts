@@ -47,7 +47,7 @@ async function takeLock(lock: string, file: string): Promise<void> {
 }
 
 async function rewrite(file: string, name: string, line: string): Promise<void> {
-  const { readKeyFileText } = await import("@quorate/server");
+  const { readKeyFileText } = await import("@quorate/server/key-file");
   const existing = await statIfPresent(file);
   const { text, keys } = readKeyFileText(
     existing === null ? new Uint8Array(0) : await readBounded(file),

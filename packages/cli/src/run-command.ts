@@ -1,0 +1,14 @@
+/**
+ * Runs the command that this process's arguments name.
+ */
+
+import { runProgram } from "./program.ts";
+import { rawArguments } from "./raw-arguments.ts";
+import { makeSingleCommand } from "./single-command.ts";
+
+/** Sets the exit code. */
+export async function runCommand(): Promise<void> {
+  const args = rawArguments();
+  const single = await makeSingleCommand(args);
+  await runProgram(single ?? (await import("./whole-program.ts")).makeWholeProgram(), args);
+}
