@@ -31,6 +31,6 @@ test("client commands: each saves its code when it first succeeds, and runs from
   const snapshot = join(dir, "snapshot.db");
   assert.equal((await runCached("snapshot", "save", snapshot)).code, 0);
   const restored = await runCached("snapshot", "restore", snapshot, "--data-dir", join(dir, "restored"));
-  assert.equal(restored.code, 0, restored.stderr);
+  assert.equal(restored.code, 0, restored.stderr.join("\n"));
   assert.equal(saveTimes().length, 2);
 });

@@ -45,7 +45,7 @@ test("import: reads no key by itself from a target that has only some of the sam
   await client.put("some/1299", "old");
   let transactions = 0;
   const counting: RpcClient = {
-    rpc: new Proxy(client.rpc, {
+    rpc: new Proxy(client.rpc.bind(client), {
       apply(rpc, _, args: [{ readonly name: string }]) {
         if (args[0].name === "Txn") transactions += 1;
         return Reflect.apply(rpc, client, args) as unknown;
