@@ -16,7 +16,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     coordination: [
       "join(), singleton failover and locks",
-      "[--only join,start,failover,locks,schedules,stored,peers] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
+      "[--only join,start,failover,locks,schedules,stored,cost,peers] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
     ],
     doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
     "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],

@@ -1,5 +1,5 @@
 /**
- * Measures what `join()` costs, its start, singleton failover, schedules, and locks beside Redis and etcd:
+ * Measures what `join()` costs, its start, singleton failover, and locks and rate limits beside Redis and etcd:
  * `npm run bench -- coordination`. `--against` names another built checkout for the part `join`, and `--size` multiplies its locks
  * and the stored schedules.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
@@ -11,14 +11,17 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
+import { isInstalled } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { readNumber, readPath, UsageError } from "../command-line.ts";
 import { measureJoin } from "./join-cost.ts";
+import { loads } from "./loads.ts";
 import { measureLocks } from "./locks.ts";
 import { measurePeers } from "./peers.ts";
+import { durableRedis, installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup, type ReplicaProcess } from "./replica-group.ts";
 import { measureSchedules } from "./schedules.ts";
-import { format, printHeader, printRow } from "./sides.ts";
+import { compareSides, format, newCaller, printHeader, printRow, type Side, startJoinSide } from "./sides.ts";
 import { measureStoredSchedules } from "./stored-schedules.ts";
 
 const { values } = parseArgs({
@@ -126,6 +129,35 @@ async function measureFailover(scratch: string): Promise<void> {
   await row("a client of a separate cluster", group, async () => [...group.replicas]);
 }
 
+async function startSides(scratch: string, stack: AsyncDisposableStack): Promise<Side[]> {
+  const embedded = await startJoinSide(scratch, stack);
+  const cluster = stack.adopt(await startTestbed("quorate"), (one) => one.stop());
+  const client = await newCaller(stack, { endpoints: cluster.endpoints });
+  const sides: Side[] = [
+    embedded,
+    { title: "separate cluster", caller: client, processes: [client.process, ...cluster.machines] },
+  ];
+  if (!isInstalled("redis-server")) {
+    console.log("\nredis-server is not on the PATH, so its columns are missing.");
+    return sides;
+  }
+  console.log(`\n${installRedisPackages(scratch)}`);
+  for (const [title, flags] of [
+    ["Redis, default", []],
+    ["Redis, `appendfsync always`", durableRedis],
+  ] as const) {
+    const { port, child } = stack.use(await startRedis(scratch, flags));
+    const caller = await newCaller(stack, { redisPorts: [port], packagesDir: scratch });
+    sides.push({ title, caller, processes: [caller.process, child] });
+  }
+  return sides;
+}
+
+async function measureCost(scratch: string): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  await compareSides(await startSides(scratch, stack), Object.keys(loads), rounds);
+}
+
 const only = values.only === undefined ? null : new Set(values.only.split(","));
 const parts = Object.entries({
   join: (folder: string) => measureJoin(entries, folder, rounds, size),
@@ -134,11 +166,12 @@ const parts = Object.entries({
   locks: () => measureLocks(entry, rounds),
   schedules: (folder: string) => measureSchedules(folder, rounds),
   stored: (folder: string) => measureStoredSchedules(folder, size),
+  cost: measureCost,
   peers: (folder: string) => measurePeers(folder, rounds),
 }).filter(([name]) => only?.has(name) ?? true);
 if (parts.length < (only?.size ?? 0))
   throw new UsageError(
-    `--only must list join, start, failover, locks, schedules, stored or peers, not "${values.only}"`,
+    `--only must list join, start, failover, locks, schedules, stored, cost or peers, not "${values.only}"`,
   );
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
   throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");

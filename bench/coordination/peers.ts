@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isInstalled } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { buildEtcdProgram } from "../etcd/etcd-programs.ts";
-import { loads } from "./loads.ts";
+import { peerLoads } from "./loads.ts";
 import { durableRedis, installRedisPackages, startRedis } from "./redis.ts";
 import { compareSides, cpuUs, format, newCaller, printRow, type Side, startJoinSide } from "./sides.ts";
 
@@ -28,7 +28,7 @@ export async function measurePeers(scratch: string, rounds: number): Promise<voi
   if (!isInstalled("redis-server"))
     console.log("\nredis-server is not on the PATH, so its column is missing.");
   else {
-    console.log(`\n${installRedisPackages(scratch, ["redlock@4"])}`);
+    console.log(`\n${installRedisPackages(scratch)}`);
     const servers = [];
     while (servers.length < 3) servers.push(stack.use(await startRedis(scratch, durableRedis)));
     const caller = await newCaller(stack, {
@@ -41,7 +41,7 @@ export async function measurePeers(scratch: string, rounds: number): Promise<voi
       processes: [caller.process, ...servers.map(({ child }) => child)],
     });
   }
-  await compareSides(sides, Object.keys(loads), rounds);
+  await compareSides(sides, Object.keys(peerLoads), rounds);
   await sleep(settleMs);
   const before = sides.map(cpuUs);
   await sleep(idleMs);

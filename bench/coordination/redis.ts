@@ -7,15 +7,14 @@ import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort, Subprocess } from "@quorate/testkit";
 
-/** The part of an ioredis connection that the loads use. */
-export type Redis = { call(...words: string[]): Promise<unknown>; duplicate(options: object): Redis };
+const basePackages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
 
 /** The flags of a server that syncs every write before it responds. */
 export const durableRedis = ["--appendonly", "yes", "--appendfsync", "always"];
 
-/** Installs ioredis and the `libraries` into `folder`, and returns the versions of everything that is compared. */
-export function installRedisPackages(folder: string, libraries: readonly string[]): string {
-  const packages = ["ioredis@6", ...libraries];
+/** Installs the libraries and the `further` ones into `folder`, and returns the versions of everything that is compared. */
+export function installRedisPackages(folder: string, further: readonly string[] = []): string {
+  const packages = [...basePackages, ...further];
   const flags = ["--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"];
   execFileSync("npm", ["install", "--silent", ...flags, ...packages], { cwd: folder, stdio: "inherit" });
   const versions = packages.map((specifier) => {
@@ -44,12 +43,4 @@ export async function startRedis(folder: string, flags: readonly string[]): Prom
   const child = new Subprocess(["redis-server", ...args]);
   await child.line("Ready to accept connections");
   return { port, child, [Symbol.asyncDispose]: () => child[Symbol.asyncDispose]() };
-}
-
-/** `load` loads the packages from their temporary folder. */
-export async function connectRedis(load: (name: string) => unknown, port: number): Promise<Redis> {
-  const ioredis = load("ioredis") as { Redis: new (port: number, host: string) => Redis };
-  const redis = new ioredis.Redis(port, "127.0.0.1");
-  await redis.call("PING");
-  return redis;
 }

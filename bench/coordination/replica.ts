@@ -10,11 +10,10 @@ import type * as Quorate from "@quorate/quorate";
 import { type Features, quorateFeatures, redisFeatures } from "../features/systems.ts";
 import { trialCommands } from "../features/trial.ts";
 import { serveCalls } from "../remote-process.ts";
-import { measureLoad, redlockOn, type WithLock } from "./loads.ts";
-import { connectRedis, type Redis } from "./redis.ts";
+import { type Contender, measureLoad, quorateContender, redisContender } from "./loads.ts";
 import { scheduleCommands } from "./schedule-load.ts";
 
-/** What the replica coordinates through. `checkout` holds the build, and is this repository by default. Several Redis servers serve Redlock, and one the other features. */
+/** What the replica coordinates through. `checkout` holds the build, and is this repository by default. */
 export type Backend =
   | { readonly join: Quorate.JoinOptions; readonly checkout?: string }
   | { readonly endpoints: readonly string[] }
@@ -31,7 +30,7 @@ function portable({ bootstrap, ...others }: Quorate.JoinOptions): Quorate.JoinOp
 }
 
 let client: Client;
-let withLock: WithLock;
+let contender: Contender;
 let features: Features;
 let singleton: Singleton | null = null;
 let activated = Promise.withResolvers<number>();
@@ -40,9 +39,8 @@ const commands = {
   async open(backend: Backend): Promise<void> {
     if ("redisPorts" in backend) {
       const load = createRequire(`${backend.packagesDir}/`);
-      const servers = await Promise.all(backend.redisPorts.map((port) => connectRedis(load, port)));
-      if (servers.length > 1) withLock = redlockOn(load, servers);
-      else features = redisFeatures(load, servers[0] as Redis);
+      const redis = await redisContender(load, backend.redisPorts);
+      [contender, features] = [redis, redisFeatures(load, redis)];
       return;
     }
     const checkout =
@@ -50,8 +48,8 @@ const commands = {
     const built = (name: string): string => pathToFileURL(`${checkout}/dist/${name}.js`).href;
     const root = (await import(built("index"))) as typeof Quorate;
     client = await ("join" in backend ? root.join(portable(backend.join)) : root.connect(backend));
-    withLock = (name, work) => client.mutex(name).run(work);
-    features = quorateFeatures({ client, root, built });
+    contender = await quorateContender(client, built("express-rate-limit"));
+    features = quorateFeatures({ client, root, built }, contender);
   },
 
   /** Rejects while there is no quorum. */
@@ -85,7 +83,7 @@ const commands = {
 
   ...trialCommands(() => features),
 
-  load: (name: string, durationMs: number) => measureLoad(withLock, name, durationMs),
+  load: (name: string, durationMs: number) => measureLoad(contender, name, durationMs),
 };
 
 serveCalls(commands);

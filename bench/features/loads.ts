@@ -93,7 +93,7 @@ async function fillLargeMap({ client, built }: Build, { items, replica }: Plan):
 const openLargeMap: Load["prepare"] = async ({ build }, plan) => {
   assert(build);
   await fillLargeMap(build, plan);
-  let map: ClientPackage.SharedMap<unknown> | undefined;
+  let map: ClientPackage.SharedMap | undefined;
   return {
     call: async () => void (map = await build.client.map("large")),
     check: () => assert.equal(map?.size, plan.items),
@@ -138,7 +138,7 @@ const serveExpress: Load["prepare"] = async ({ createStore }, { name, port }) =>
   const { rateLimit: middleware } = load("express-rate-limit") as { rateLimit: (options: object) => unknown };
   const keyGenerator = ({ url }: { url: string }): string => url;
   const application = (load("express") as () => Express)()
-    .use(middleware({ limit: 120, windowMs: 12 * 3_600_000, store: await createStore(name), keyGenerator }))
+    .use(middleware({ limit: 120, windowMs: 12 * 3_600_000, store: createStore(name), keyGenerator }))
     .get("/:user", (_, response) => response.end('{"isActive":true}'));
   const server = createServer(application).listen(port, "127.0.0.1");
   await once(server, "listening");

@@ -4,7 +4,7 @@
 
 import type { Client } from "@quorate/client";
 import type * as Quorate from "@quorate/quorate";
-import type { Redis } from "../coordination/redis.ts";
+import type { Contender, Redis } from "../coordination/loads.ts";
 
 /** A replica of a built package. `built` gives the URL of one of its entry points. */
 export type Build = {
@@ -30,16 +30,10 @@ export type Jobs = {
   count(): Promise<number>;
 };
 
-/** The part of an express-rate-limit store that the loads use. */
-type Store = {
-  init(options: { limit: number; windowMs: number }): unknown;
-  increment(key: string): Promise<{ readonly totalHits: number }>;
-};
-
 export type Features = {
   /** Null on Redis. */
   readonly build: Build | null;
-  readonly createStore: (name: string) => Promise<Store>;
+  readonly createStore: Contender["createStore"];
   put(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<string | undefined>;
   /** Resolves to the new total. */
@@ -54,16 +48,11 @@ export type Features = {
   jobs(name: string, onRun: (id: number) => void): Jobs;
 };
 
-export function quorateFeatures(build: Build): Features {
+export function quorateFeatures(build: Build, { createStore }: Contender): Features {
   const { client } = build;
   return {
     build,
-    async createStore(name) {
-      const { QuorateStore } = (await import(build.built("express-rate-limit"))) as {
-        readonly QuorateStore: new (client: Client, options: { name: string }) => Store;
-      };
-      return new QuorateStore(client, { name });
-    },
+    createStore,
     put: (key, value) => client.put(key, value),
     get: async (key) => (await client.get(key))?.text(),
     add: (counter, amount) => client.counter(counter).add(amount),
@@ -92,8 +81,8 @@ export function quorateFeatures(build: Build): Features {
   };
 }
 
-/** What {@link redisFeatures} loads, beyond ioredis. */
-export const redisPackages = ["rate-limit-redis@6", "express-rate-limit@8", "redis-semaphore@5", "bullmq@6"];
+/** What {@link redisFeatures} loads, beyond the libraries of the lock benchmarks. */
+export const redisPackages = ["redis-semaphore@5", "bullmq@6"];
 
 type RedisSemaphore = {
   Semaphore: new (
@@ -147,10 +136,10 @@ function redisMap(redis: Redis, name: string): EntryMap {
 }
 
 /** `load` loads the packages from their temporary folder. */
-export function redisFeatures(load: (name: string) => unknown, redis: Redis): Features {
-  const { RedisStore } = load("rate-limit-redis") as { RedisStore: new (options: object) => Store };
-  const createStore = async (prefix: string): Promise<Store> =>
-    new RedisStore({ prefix, sendCommand: (...words: string[]) => redis.call(...words) });
+export function redisFeatures(
+  load: (name: string) => unknown,
+  { redis, createStore }: Contender & { readonly redis: Redis },
+): Features {
   return {
     build: null,
     createStore,
@@ -159,7 +148,7 @@ export function redisFeatures(load: (name: string) => unknown, redis: Redis): Fe
     add: (counter, amount) => redis.call("INCRBY", counter, `${amount}`) as Promise<number>,
     map: async (name) => redisMap(redis, name),
     async rateLimit(name, options) {
-      const store = await createStore(name);
+      const store = createStore(name);
       await store.init(options);
       return async (user) => (await store.increment(user)).totalHits <= options.limit;
     },
@@ -167,9 +156,7 @@ export function redisFeatures(load: (name: string) => unknown, redis: Redis): Fe
       const { Semaphore } = load("redis-semaphore") as RedisSemaphore;
       const permit = new Semaphore(redis, name, limit, { acquireTimeout: 120_000 });
       await permit.acquire();
-      const result = await work();
-      await permit.release();
-      return result;
+      return work().finally(() => permit.release());
     },
     jobs(name, onRun) {
       const { Queue, Worker } = load("bullmq") as BullMq;
