@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Client, op, type SharedMap } from "@quorate/client";
 import { limitSmallCopies } from "@quorate/client/embedded";
-import { type Scene, type ScriptedClient, withClients } from "./scripted-clients.ts";
+import { allFolders, copyFolders, writeFolders } from "../src/operators/damage/rollback.ts";
+import { dropped, type Scene, type ScriptedClient, withClients } from "./scripted-clients.ts";
 
 const prefix = "/quorate/map/large/";
 /** More than the first page. */
@@ -92,14 +93,60 @@ test("large map: sync scans on an etcd whose progress is unreliable", async () =
     );
 });
 
-test("large map: a new stream's progress counts only if its store has the keys of the copy", () =>
-  withLargeMap(async ({ reader, map, sleep }) => {
+test("large map: a new stream's progress counts only after a scan has found the copy equal", () =>
+  withLargeMap(async ({ reader, writer, map, sleep }) => {
+    const scans = scansOf(reader);
     reader.refuse()();
     await sleep(500);
-    rewriteNext(reader, "Range", { count: size - 1 });
-    const scans = scansOf(reader);
+    rewriteNext(reader, "Txn", { succeeded: false, responses: [] });
     await map.sync();
-    assert.equal(scansOf(reader), scans + 1);
+    await map.sync();
+    await writer.put(`${prefix}new`, "1");
+    await map.sync();
+    assert.equal(scansOf(reader), scans + 2);
+  }));
+
+test("large map: the load spares the first stream a scan", () =>
+  withLargeMap(async ({ reader, writer }) => {
+    await writer.txn().do(op.put("/quorate/map/next/a", "1"), op.put("/quorate/map/next/b", "1")).commit();
+    const map = await reader.client.map<number>("next");
+    const scans = scansOf(reader);
+    await reader.client.watch({ key: "quiet" }).started;
+    await writer.put("/quorate/map/next/c", "1");
+    await map.sync();
+    assert.equal(scansOf(reader), scans);
+  }));
+
+test("large map: sync sees a restored store's write at a revision that the watch has skipped", () =>
+  withLargeMap(async ({ reader, writer, map, sleep, servers: [server = assert.fail()] }) => {
+    const writeOthers = async (count: number): Promise<void> => {
+      for (let at = 0; at < count; at++) await writer.put("other", "");
+    };
+    await server.stop("gracefully");
+    const backup = await copyFolders(server, allFolders);
+    server.start();
+    await sleep(3000);
+    await writer.put(`${prefix}é1`, "2");
+    await sleep(5000);
+    // The server's periodic position moves the watch on, while no read moves the copy.
+    const stuck = Promise.withResolvers<never>();
+    reader.onNext("Range", () => stuck.promise);
+    await sleep(3000);
+    await writeOthers(150);
+    await sleep(10_000);
+    const accept = reader.refuse();
+    stuck.reject(dropped());
+    await server.stop("gracefully");
+    await server.runTool((host) => writeFolders(host, server, backup));
+    server.start();
+    await sleep(3000);
+    await writer.put(`${prefix}é1`, "2");
+    await writer.put(`${prefix}é0`, "2");
+    await writeOthers(160);
+    accept();
+    await reader.client.watch({ key: "quiet" }).started;
+    await map.sync();
+    assert.equal(map.get("é0"), 2);
   }));
 
 test("large map: after a compaction, listeners get what was written or deleted, equal values too, and nothing else", () =>

@@ -5,7 +5,8 @@
  * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
  *
  * That read scans every key. A large copy instead reads only the store's revision, and has the watch report that it has reached it.
- * It scans if the server's reports are not reliable, or do not arrive in time.
+ * It scans if the server's reports are not reliable, or do not arrive in time. It also scans in a new session of the watch, until it
+ * finds the copy equal: that session may be with a restored store, whose changes at reused revisions the watch has skipped.
  *
  * The copy counts against the memory budget. If a later revision does not fit, the copy stays whole at the last one that did, and is
  * loaded again from time to time.
@@ -61,6 +62,8 @@ const unconfirmedMax = 16;
 const syncRetryMs = 200;
 /** A report can be too old: it may respond to an earlier request, or come from a member that lags. */
 const positionRequestsMax = 3;
+/** A watch that starts this soon after a load is with the store that was read, because a restore takes longer. */
+const sameStoreMs = 500;
 /** A KeyValue, its two arrays, and its place in the copy. A copy of summaries needs them too, whenever it is loaded again. */
 const entryOverheadBytes = 450;
 /** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
@@ -234,9 +237,11 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     for (let failures = 0; !this.signal.aborted; ) {
       this.isReloadDue = false;
       try {
+        const startMs = clock.now();
         await this.update(() => this.load());
         const startRevision = this.revision + 1;
         this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
+        void this.trustFirstSession(this.watch, startMs + this.loadMs);
         if (this.isReloadDue) this.watch.close();
         for await (const batch of this.watch) {
           failures = 0;
@@ -259,6 +264,17 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         else await pause(clock, retryDelayMs(++failures, random), this.signal);
       }
     }
+  }
+
+  private async trustFirstSession(watch: Watch, loadedMs: number): Promise<void> {
+    await watch.started.catch(() => null);
+    if (this.coordinator.clock.now() - loadedMs < sameStoreMs) this.trust(watch.session);
+  }
+
+  private trust(session: object | null): void {
+    if (session === this.checkedSession) return;
+    this.checkedSession = session;
+    this.isPositionLate = false;
   }
 
   private takePosition(revision: number): void {
@@ -420,12 +436,13 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   private async confirmByWatch(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     const { watch, session, batches } = this;
     if (watch === null || session === null || !watch.canReportPosition()) return false;
-    if (session === this.checkedSession && this.isPositionLate) {
+    if (session !== this.checkedSession) return false;
+    if (this.isPositionLate) {
       watch.requestPosition();
       return false;
     }
     const startMs = this.coordinator.clock.now();
-    const revision = await this.readRevision(session, timeoutMs, signal);
+    const revision = await this.readRevision(timeoutMs, signal);
     if (revision === null) return false;
     // A stream that has been silent may belong to a store that no longer exists.
     const isReached = (): boolean => this.revision >= revision && this.batches > batches;
@@ -447,36 +464,17 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     return false;
   }
 
-  /**
-   * Resolves to the store's revision, or to null if its history may differ from the copy's. A new session can be with a restored store
-   * that has issued the copy's revision again, so its first read counts the keys at that revision.
-   */
-  private async readRevision(
-    session: object,
-    timeoutMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<number | null> {
-    const { revision, size, prefix } = this;
-    const isChecked = session === this.checkedSession;
-    const request = isChecked
-      ? rangeRequest({ key: prefix }, { countOnly: true })
-      : rangeRequest({ prefix }, { countOnly: true, revision });
-    try {
-      const { header, count } = await rangeCall(this.coordinator.caller, { timeoutMs, signal })(request);
-      if (revisionOf(header) < revision || (!isChecked && count !== size)) return null;
-      this.checkedSession = session;
-      this.isPositionLate &&= isChecked;
-      return revisionOf(header);
-    } catch (error) {
-      const { code } = toClientError(error);
-      if (code === "compacted" || code === "future-revision") return null;
-      throw error;
-    }
+  /** Resolves to the store's revision, or to null if a restore has put it below the copy's. */
+  private async readRevision(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
+    const { revision } = this;
+    const call = rangeCall(this.coordinator.caller, { timeoutMs, signal });
+    const { header } = await call(rangeRequest({ key: this.prefix }, { countOnly: true }));
+    return revisionOf(header) < revision ? null : revisionOf(header);
   }
 
   /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
   private async scan(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
-    const { revision, size, prefix, updates } = this;
+    const { revision, size, prefix, updates, session } = this;
     const startMs = this.coordinator.clock.now();
     // No key was written since, and none is missing.
     const result = await beginTxn(this.coordinator.caller)
@@ -492,6 +490,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     const isUnchanged = this.updates === updates && !this.isUpdating;
     const isEqual = isUnchanged && result.succeeded && result.results[0].count === size;
     if (isEqual) this.revision = Math.max(this.revision, result.revision);
+    if (isEqual && session === this.session) this.trust(session);
     this.confirmAt(result.revision, startMs);
     return isEqual ? null : result.revision;
   }
