@@ -12,21 +12,23 @@ import { bytesOf } from "@quorate/testkit/text";
 const { add } = countersService.methods;
 const oneTo = (...keys: string[]) => ({ additions: keys.map((key) => ({ key: bytesOf(key), amount: 1 })) });
 
-test("Counters/Add: declines the keys that the caller may not both read and write", async () => {
-  const server = (await authKit()).server();
-  const root = await loginAs(server, "root");
+test("Counters/Add: is denied and audited unless the caller may both read and write every key", async () => {
+  const kit = await authKit();
+  const server = kit.server();
+  const [root, request] = [await loginAs(server, "root"), oneTo("a1", "a2")];
   await grant(server, "ab", "read", "", PermissionType.READ, root);
   await grant(server, "ab", "write", "", PermissionType.WRITE, root);
-  const request = oneTo("z", "a1", "read", "write", "a2");
-  const { results } = await server.call(add, request, await loginAs(server, "rita"));
-  assert.deepEqual(
-    results.map(({ isAdded }) => isAdded),
-    [false, true, false, false, true],
-  );
-  assert.deepEqual(
-    (await server.call(add, request, root)).results.map(({ previous }) => previous),
-    [0, 1, 0, 0, 1],
-  );
+  const rita = await loginAs(server, "rita");
+  for (const key of ["z", "read", "write"]) {
+    kit.audit.length = 0;
+    await assert.rejects(server.call(add, oneTo("a1", key), rita), /permission denied/);
+    assert.deepEqual(
+      kit.audit.map(({ event, user, method, what }) => [event, user, method, what]),
+      [["denied", "rita", add.path.slice(1), { operations: `add a1; add ${key}` }]],
+    );
+  }
+  const { results } = await server.call(add, request, rita);
+  assert.ok(results.every(({ isAdded, previous }) => isAdded && previous === 0));
   await assert.rejects(server.call(add, request), /user name is empty/);
 });
 

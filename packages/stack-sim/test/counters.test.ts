@@ -23,6 +23,22 @@ test("counters: 250 of them share three calls, and one with a bad value fails al
     assert.deepEqual(rounds.flat(), ["Add", "Add", "Add", "Txn"]);
   }));
 
+test("counters: one that the user may not change fails alone", () =>
+  withClients(async ({ start }) => {
+    const replica = start("a");
+    const deny = () =>
+      Promise.reject(statusError(RpcCode.permissionDenied, "etcdserver: permission denied", null));
+    replica.onNext("Add", deny);
+    replica.onNextTxn(deny);
+    const results = await Promise.allSettled(
+      ["a", "b", "c"].map((name) => replica.client.counter(name).add()),
+    );
+    assert.deepEqual(
+      results.map((one) => (one.status === "fulfilled" ? one.value : (one.reason as { code: string }).code)),
+      ["permission-denied", 1, 1],
+    );
+  }));
+
 test("counter: a lone caller's addition is sent without a pause", () =>
   withClients(async ({ start, now }) => {
     const replica = start("a");

@@ -55,7 +55,7 @@ export class CounterAdditions {
   async add(all: readonly Addition[], options: StoreCallOptions): Promise<Result<Added>> {
     const { store, execute } = this.deps;
     const outcomes = all.map((): AdditionOutcome => "declined");
-    const additions = this.isOpen() ? all.filter((one) => this.mayPropose(one, options)) : [];
+    const additions = this.isOpen() ? all.filter((one) => this.mayPropose(one)) : [];
     const outcome = additions.length === 0 ? null : await execute({ kind: "add", additions }, options);
     // A leader of release 0.6.0 has appended the command unresolved.
     if (outcome === null || (!outcome.ok && outcome.code === "bad-command"))
@@ -83,12 +83,8 @@ export class CounterAdditions {
     return nowMs < this.openUntilMs;
   }
 
-  /** Apply checks the permissions again, and would reject all additions for the sake of one. */
-  private mayPropose(addition: Addition, { principal = null }: StoreCallOptions): boolean {
-    const { store, isSecret } = this.deps;
-    const { key } = addition;
-    if (key.length === 0 || key.length > keyBytesMax || isSecret(key)) return false;
-    return store.auth.authorize(principal, { kind: "add", additions: [addition] }) !== "permission-denied";
+  private mayPropose({ key }: Addition): boolean {
+    return key.length > 0 && key.length <= keyBytesMax && !this.deps.isSecret(key);
   }
 
   private noteFailure({ compare: [first] }: TxnRequest): void {

@@ -28,7 +28,14 @@ import type { CallContext } from "@quorate/rpc";
 import type { AuthRejectionCode, AuthView, Principal } from "@quorate/store";
 import { toStoreDelete, toStorePut, toStoreRange, toStoreTxn } from "../protocol/kv-messages.ts";
 import { type AccessRule, closedRow, row } from "./access-rule.ts";
-import { type AuditFields, describeRange, describeTxn, shownKey, shownText } from "./audit.ts";
+import {
+  type AuditFields,
+  describeAdditions,
+  describeRange,
+  describeTxn,
+  shownKey,
+  shownText,
+} from "./audit.ts";
 
 const kv = kvService.methods;
 const lease = leaseService.methods;
@@ -64,8 +71,10 @@ const keyRows = [
     judge: (view, principal, request) => view.authorize(principal, toStoreTxn(request)),
     describe: describeTxn,
   }),
-  // The handler declines each key that the user may not change. The client's comparison is then denied, and audited.
-  row(countersService.methods.add, "keys", { judge: (view, principal) => view.authorizeUser(principal) }),
+  row(countersService.methods.add, "keys", {
+    judge: (view, principal, { additions }) => view.authorize(principal, { kind: "add", additions }),
+    describe: describeAdditions,
+  }),
   row(kv.compact, "root", { describe: ({ revision }) => ({ revision }) }),
   row(watchService.methods.watch, "watch", {
     judge: judgeWatch,

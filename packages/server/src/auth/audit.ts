@@ -97,8 +97,22 @@ export function describeTxn(txn: etcd.TxnRequest): AuditFields {
     ...first(compare).map((each) => `compare ${rangeText(each)}`),
     ...operationsOf([...first(success), ...first(failure)]),
   ];
-  const surplus = compare.length + success.length + failure.length - operationsMax;
-  const operations = first(named).join("; ");
+  return listOperations(first(named), compare.length + success.length + failure.length);
+}
+
+/** Describes the keys of additions to counters: `add a; add b`. */
+export function describeAdditions({
+  additions,
+}: {
+  readonly additions: readonly etcd.Addition[];
+}): AuditFields {
+  const named = additions.slice(0, operationsMax).map(({ key }) => `add ${shownKey(key)}`);
+  return listOperations(named, additions.length);
+}
+
+function listOperations(named: readonly string[], count: number): AuditFields {
+  const surplus = count - operationsMax;
+  const operations = named.join("; ");
   return { operations: surplus > 0 ? `${operations}; … (${surplus} more)` : operations };
 }
 
