@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { holdKinds, withBothClients } from "./scripted-clients.ts";
+import { statusError } from "@quorate/client";
+import { RpcCode } from "@quorate/etcd-api";
+import { holdKinds, type Scene, type ScriptedClient, withBothClients } from "./scripted-clients.ts";
 
 const kinds = Object.entries(holdKinds);
 
@@ -46,10 +48,24 @@ test("throwIfLost throws after a stall beyond the TTL, before any timer has run"
     });
 });
 
+/** Runs a script for both calls by which a counter writes. It uses a comparison if the server lacks `Add`. */
+async function withEachWrite(
+  script: (scene: Scene, writer: ScriptedClient, method: string) => Promise<void>,
+): Promise<void> {
+  for (const method of ["Add", "Txn"])
+    await withBothClients((scene) => {
+      const writer = scene.start("writer");
+      if (method === "Txn")
+        writer.onNext("Add", () =>
+          Promise.reject(statusError(RpcCode.unimplemented, "unknown service", null)),
+        );
+      return script(scene, writer, method);
+    });
+}
+
 test("a write whose response arrives during a stall succeeds, and has taken effect once", () =>
-  withBothClients(async ({ start, sleep }) => {
-    const writer = start("writer");
-    writer.onNextTxn((send) => {
+  withEachWrite(async ({ sleep }, writer, method) => {
+    writer.onNext(method, (send) => {
       const response = send();
       // The request has left by then.
       void sleep(0)
@@ -59,13 +75,13 @@ test("a write whose response arrives during a stall succeeds, and has taken effe
     });
     const counter = writer.client.counter("hits");
     assert.equal(await counter.add(), 1);
+    assert.ok(writer.rounds.flat().includes(method));
     assert.equal(await counter.get(), 1);
   }));
 
 test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
-  withBothClients(async ({ start, sleep }) => {
-    const writer = start("writer");
-    writer.onNext("Add", (send) => {
+  withEachWrite(async ({ start, sleep }, writer, method) => {
+    writer.onNext(method, (send) => {
       const response = send();
       // The request has left by then, and its response is lost.
       void sleep(0)
