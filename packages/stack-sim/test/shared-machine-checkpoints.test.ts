@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { type ClientError, defineMachine } from "@quorate/client";
-import { readReplicaRecord, stateBytesMax } from "@quorate/client/machine-layout";
+import { machineKeys, readReplicaRecord, stateBytesMax } from "@quorate/client/machine-layout";
 import { allFolders, copyFolders, writeFolders } from "../src/operators/damage/rollback.ts";
 import { withClients } from "./scripted-clients.ts";
 import { countOf, endEpoch, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
@@ -159,6 +159,30 @@ for (const catchesUp of [false, true])
       assert.deepEqual(seen, [null]);
       assert.equal(await a.propose("add", 10, { id: "lost" }), catchesUp ? 1011 : 11);
     }));
+
+test("shared machine: a replica withdraws its vote for an epoch that a restore has undone", () =>
+  withClients(async ({ start, sleep, servers: [server = assert.fail()] }) => {
+    const { client } = start("a");
+    const a = await client.machine("tally", tally);
+    const votedEpochs = async (): Promise<unknown[]> =>
+      (await client.getAll(prefix + machineKeys.replicas)).map(
+        (one) => readReplicaRecord(one.text())?.vote?.epoch,
+      );
+    await server.stop("gracefully");
+    const backup = await copyFolders(server, allFolders);
+    server.start();
+    await a.propose("add", 1, { timeoutMs: 60_000 });
+    await endEpoch(a);
+    await sleep(3000);
+    assert.deepEqual(await votedEpochs(), [1]);
+    await server.stop("gracefully");
+    await server.runTool((host) => writeFolders(host, server, backup));
+    server.start();
+    await sleep(20_000);
+    assert.equal(await countOf(a), 0);
+    // The vote would count against the state with which the restored store begins epoch 1.
+    assert.deepEqual(await votedEpochs(), [undefined]);
+  }));
 
 test("shared machine: a replica starts again from the initial state in an empty store", () =>
   withClients(async ({ start, sleep, servers: [server = assert.fail()] }) => {
