@@ -57,6 +57,9 @@ test("large map: sync sees every write without a scan, and other watches get no 
 
 test("large map: sync is not satisfied by the first of two late events", () =>
   withLargeMap(async ({ reader, writer, map, sleep }) => {
+    // Until the store reaches the watch's first revision, the server withholds progress and the map scans.
+    await writer.put("other", "");
+    await sleep(4000);
     const releaseFirst = reader.holdWatches();
     await writer.delete(`${prefix}é1`);
     await sleep(50);
