@@ -62,8 +62,6 @@ const unconfirmedMax = 16;
 const syncRetryMs = 200;
 /** A report can be too old: it may respond to an earlier request, or come from a member that lags. */
 const positionRequestsMax = 3;
-/** A watch that starts this soon after a load is with the store that was read, because a restore takes longer. */
-const sameStoreMs = 500;
 /** A KeyValue, its two arrays, and its place in the copy. A copy of summaries needs them too, whenever it is loaded again. */
 const entryOverheadBytes = 450;
 /** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
@@ -237,11 +235,11 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     for (let failures = 0; !this.signal.aborted; ) {
       this.isReloadDue = false;
       try {
-        const startMs = clock.now();
         await this.update(() => this.load());
         const startRevision = this.revision + 1;
         this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
-        void this.trustFirstSession(this.watch, startMs + this.loadMs);
+        // If this fails, a scan decides.
+        if (this.isLarge) void this.checkFirstSession(this.watch).catch(() => undefined);
         if (this.isReloadDue) this.watch.close();
         for await (const batch of this.watch) {
           failures = 0;
@@ -266,9 +264,14 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     }
   }
 
-  private async trustFirstSession(watch: Watch, loadedMs: number): Promise<void> {
-    await watch.started.catch(() => null);
-    if (this.coordinator.clock.now() - loadedMs < sameStoreMs) this.trust(watch.session);
+  /** The first session skips no revision, so a count is all that a scan would add, and later changes do not disturb it. */
+  private async checkFirstSession(watch: Watch): Promise<void> {
+    const { revision, size, prefix, signal } = this;
+    await watch.started;
+    const { session } = watch;
+    const call = rangeCall(this.coordinator.caller, { signal });
+    const { count } = await call(rangeRequest({ prefix }, { countOnly: true, revision }));
+    if (count === size && session === this.session) this.trust(session);
   }
 
   private trust(session: object | null): void {
