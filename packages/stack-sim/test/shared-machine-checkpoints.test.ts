@@ -225,3 +225,19 @@ test("shared machine: opens the keys of format 1", () =>
     assert.equal(await a.propose("add", 2, { id: "in-log" }), 7);
     assert.deepEqual(await a.read((state) => state), { count: 7, texts: new Map([["name", "xxx"]]) });
   }));
+
+test("shared machine: a replica ends its own pause for a migration that a restore has brought back", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("a");
+    const a = await client.machine("tally", tally);
+    const [record] = await client.getAll(prefix + machineKeys.replicas);
+    assert.ok(record);
+    const id = record.keyText().slice(`${prefix}${machineKeys.replicas}`.length);
+    // The restored store has the lease too, which the replica goes on renewing.
+    await client.put(prefix + machineKeys.pause, `a ${id}-7`, { lease: record.lease });
+    await sleep(1000);
+    assert.equal(await a.propose("add", 1), 1);
+    await client.put(prefix + machineKeys.pause, "b other-7");
+    await sleep(1000);
+    await assert.rejects(a.propose("add", 1), { code: "busy", message: /migrated/ });
+  }));

@@ -36,6 +36,8 @@ import type { RunningReplicas } from "./running-replicas.ts";
 
 /** A migration copies the whole state, so a failed one is not repeated at once. */
 const retrySwitchMs = 5_000;
+/** How long the watch may take to report the end of a pause, before the deletion is repeated. */
+const endedPauseMs = 200;
 
 /** See the top of this file. */
 export class Checkpointer {
@@ -123,7 +125,8 @@ export class Checkpointer {
   /** A task resolves to false if another replica has got in its way. */
   private nextTask(): (() => Promise<boolean>) | null {
     const { state, isFollowing } = this.follower;
-    const { lease, isPaused } = this.replicas;
+    const { lease, isPaused, pauseHolder } = this.replicas;
+    if (pauseHolder?.includes(` ${this.context.id}-`)) return () => this.endFormerPause(pauseHolder);
     if (state === null || !isFollowing || isPaused) return null;
     const { seal, head } = state;
     if (seal !== null) {
@@ -266,6 +269,14 @@ export class Checkpointer {
         await pause(clock, retryDelayMs(failures, random), lease.signal);
       }
     }
+  }
+
+  /** A restore or a late write can bring back a pause that this replica has ended, with a lease that it still renews. */
+  private async endFormerPause(holder: string): Promise<boolean> {
+    const { context, replicas } = this;
+    const key = context.prefix + machineKeys.pause;
+    await context.until(() => replicas.pauseHolder !== holder, endedPauseMs);
+    return replicas.pauseHolder !== holder || this.write([compare.value(key).equals(holder)], op.delete(key));
   }
 
   private headGuard({ storedHead }: LocalState): Compare {

@@ -33,8 +33,8 @@ export class RunningReplicas {
   all: readonly RunningReplica[] = [];
   /** Names this replica in the log. The name includes the revision of the first record, because processes can draw the same random numbers. */
   proposer = "";
-  /** Whether a replica is migrating the state. */
-  isPaused = false;
+  /** Names the migration for which commands wait; null if there is none. */
+  pauseHolder: string | null = null;
   /** The lease of this replica's record; null while it has none. */
   lease: Lease | null = null;
   /** Why the latest write of the record failed; null after a success. */
@@ -63,6 +63,11 @@ export class RunningReplicas {
     });
     onAbort(context.lifetime, () => this.publish());
     this.ended = this.keepRecord();
+  }
+
+  /** Whether a replica is migrating the state. */
+  get isPaused(): boolean {
+    return this.pauseHolder !== null;
   }
 
   /** The replicas that serve the machine, oldest first. */
@@ -103,7 +108,7 @@ export class RunningReplicas {
       const key = decoder.decode(bytes);
       const record = keyValue && readReplicaRecord(keyValue.text());
       const isSelf = key === this.key;
-      if (key === prefix + machineKeys.pause) this.isPaused = keyValue !== null;
+      if (key === prefix + machineKeys.pause) this.pauseHolder = keyValue?.text() ?? null;
       else if (keyValue === null || record === null) {
         if (this.byKey.delete(key) && isSelf) this.publish();
       } else {
