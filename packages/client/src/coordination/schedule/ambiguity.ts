@@ -11,6 +11,8 @@ import type { Timing } from "./schedule-state.ts";
 export type Ambiguity = { readonly text: string; readonly remedy: string };
 
 const [dayField, weekdayField] = [3, 5];
+/** Five fields without a question mark or a step, for every weekday, or for every day with weekdays as numbers. These have one reading. */
+const plainPattern = /^[\d*,-]+ [\d*,-]+ (?:[\d*,-]+ [\d*,-]+ \*|\* [\d*,-]+ [\d,-]+)$/;
 const weekdayNames = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 /** What people also mean by an abbreviation, where `Intl` reads it in another way. */
 const otherZones: Readonly<Record<string, string>> = {
@@ -20,6 +22,7 @@ const otherZones: Readonly<Record<string, string>> = {
 
 /** Checks a cron expression and its zone. Returns null for a text that is no expression at all. */
 export function expressionAmbiguity({ cron, timezone }: Timing): Ambiguity | null {
+  if (plainPattern.test(cron)) return zoneAmbiguity(timezone);
   const given = cron.trim().split(/\s+/);
   const fields = given.length === 5 ? ["0", ...given] : given;
   const inFields =

@@ -229,7 +229,7 @@ export class Candidate {
     return this.deps.hub.keysOf(this.deps.prefix);
   }
 
-  private get others(): readonly (readonly [string, KeyValue])[] {
+  get others(): readonly (readonly [string, KeyValue])[] {
     return [...this.keys].filter(([name]) => name.startsWith(scheduleKeys.candidates) && name !== this.name);
   }
 

@@ -180,6 +180,7 @@ export class ScheduleHub {
   }
 
   private apply(changes: readonly KeyChange[]): void {
+    const changed = new Set<string>();
     for (const { key, keyValue } of changes) {
       const text = decoder.decode(key);
       const prefix = text.slice(0, text.indexOf("/", this.root.length) + 1);
@@ -191,6 +192,10 @@ export class ScheduleHub {
       else keys.set(name, keyValue);
       if (keys.size === 0) this.keys.delete(prefix);
       else this.keys.set(prefix, keys);
+      changed.add(prefix);
+    }
+    // A write changes a record and a claim together, and each call makes a handler parse the record.
+    for (const prefix of changed) {
       this.notify(prefix);
       for (const listener of this.listeners.get(this.root) ?? []) listener(prefix);
     }

@@ -115,6 +115,8 @@ const clockSkewMsMax = 60_000;
 /** The wait for each earlier candidate, up to `ranksMax`. Together they are less than the shortest interval, a second. */
 const rankDelayMs = 250;
 const ranksMax = 3;
+/** The reason that `abort()` would create for each runner, with a costly stack trace. */
+const finishedReason = new DOMException("This operation was aborted", "AbortError");
 
 /** See the top of this file. */
 export class ScheduleRunner {
@@ -234,7 +236,7 @@ export class ScheduleRunner {
       await Promise.all(this.working.map((run) => run.giveUp(stoppedError(subject))));
       await coordinator.shutdown.settlesWithin(this.running, lastWriteMs);
     }
-    this.closing.abort();
+    this.closing.abort(finishedReason);
     await this.running;
     this.noteStopped();
   }
@@ -351,8 +353,8 @@ export class ScheduleRunner {
 
   /** Stops without another write. Only a removed schedule still has runs. */
   private end(): false {
-    const reason = new ClientError("canceled", `${this.deps.subject} was removed`);
-    for (const run of this.runs.values()) run.abort(reason);
+    for (const run of this.runs.values())
+      run.abort(new ClientError("canceled", `${this.deps.subject} was removed`));
     this.claims?.forget();
     void this.stop();
     return false;
@@ -361,7 +363,7 @@ export class ScheduleRunner {
   private plan(state: ScheduleState | null, rules: ScheduleRules, nowMs: number): Step {
     const { runs, claims } = this;
     const { source } = this.deps;
-    const rivals = claims?.candidate.rivals.length ?? 0;
+    const rivals = claims?.candidate.others.length ?? 0;
     // A replica that has left may have put an earlier expression back with its last run.
     if (rivals < this.rivals && this.stopping === null) this.isRegistered = false;
     this.rivals = rivals;

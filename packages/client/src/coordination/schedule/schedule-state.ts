@@ -255,15 +255,7 @@ export function formatState({ isPaused, ...state }: ScheduleState): string {
 /** Returns null for a text that is damaged or has a later format. */
 export function parseState(text: string): ScheduleState | null {
   try {
-    const { paused, ...rest } = JSON.parse(text) as StoredState;
-    const state: ScheduleState =
-      paused === undefined ? rest : { ...rest, cursor: paused.cursor, next: paused.next, isPaused: true };
-    const isRun = (run: ActiveRun | PastRun): boolean =>
-      [run.slot, run.attempt, run.startedAt].every(Number.isSafeInteger);
-    const isTime = (time: number): boolean =>
-      Number.isSafeInteger(time) && !Number.isNaN(new Date(time).getTime());
-    const isTiming = ({ cron, timezone }: Timing): boolean =>
-      typeof cron === "string" && typeof timezone === "string";
+    const state = fromStored(JSON.parse(text) as StoredState);
     const { override, passed } = state;
     const isValid =
       state.version === 1 &&
@@ -277,4 +269,23 @@ export function parseState(text: string): ScheduleState | null {
   } catch {
     return null;
   }
+}
+
+/** Only a paused record is copied, because a copy takes longer than the parsing. */
+function fromStored(stored: StoredState): ScheduleState {
+  if (stored.paused === undefined) return stored;
+  const { paused, ...rest } = stored;
+  return { ...rest, cursor: paused.cursor, next: paused.next, isPaused: true };
+}
+
+function isRun(run: ActiveRun | PastRun): boolean {
+  return [run.slot, run.attempt, run.startedAt].every(Number.isSafeInteger);
+}
+
+function isTime(time: number): boolean {
+  return Number.isSafeInteger(time) && !Number.isNaN(new Date(time).getTime());
+}
+
+function isTiming({ cron, timezone }: Timing): boolean {
+  return typeof cron === "string" && typeof timezone === "string";
 }

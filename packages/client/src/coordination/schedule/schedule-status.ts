@@ -64,7 +64,9 @@ export function readRecord(stored: KeyValue, subject: string): ScheduleState {
 
 /** The candidate keys among a schedule's or a handler's keys. */
 export function candidatesOf(keys: ScheduleKeys | undefined): readonly KeyValue[] {
-  return [...(keys ?? [])].flatMap(([name, key]) => (name.startsWith(scheduleKeys.candidates) ? key : []));
+  const candidates: KeyValue[] = [];
+  for (const [name, key] of keys ?? []) if (name.startsWith(scheduleKeys.candidates)) candidates.push(key);
+  return candidates;
 }
 
 /** An attempt whose claim is gone is shown as lost, although no replica has recorded that yet. */
@@ -83,14 +85,12 @@ export function infoOf(
     return toRun({ ...run, status, endedAt: null, detail: "" }, handler);
   };
   return {
-    ...{
-      name,
-      cron: shownText(cron),
-      timezone,
-      next: typeof next === "number" ? new Date(next) : null,
-      isPaused,
-      replicas,
-    },
+    name,
+    cron: shownText(cron),
+    timezone,
+    next: typeof next === "number" ? new Date(next) : null,
+    isPaused,
+    replicas,
     runs: [
       ...active.filter(({ lease }) => lease !== null).map(started),
       ...history.map((run) => toRun(run, handler)),
@@ -103,7 +103,8 @@ export function infoOf(
         replica,
         startedAt: new Date(startedAt),
       })),
-    ...{ handler: handler ?? null, argument },
+    handler: handler ?? null,
+    argument,
     ...(warning !== null && { warning }),
   };
 }

@@ -190,8 +190,12 @@ export class Schedules {
     const all = new Map<string, Map<string, KeyValue>>();
     try {
       for await (const keyValue of iterate(caller, { prefix }, {})) {
-        const [name = "", ...rest] = decoder.decode(keyValue.key).slice(prefix.length).split("/");
-        all.set(name, (all.get(name) ?? new Map<string, KeyValue>()).set(rest.join("/"), keyValue));
+        const path = decoder.decode(keyValue.key).slice(prefix.length);
+        const [name = ""] = path.split("/", 1);
+        all.set(
+          name,
+          (all.get(name) ?? new Map<string, KeyValue>()).set(path.slice(name.length + 1), keyValue),
+        );
       }
     } catch (error) {
       const explained = explain(error, `the list of ${kind.replace("-", " ")}s`);
