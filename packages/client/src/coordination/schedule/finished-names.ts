@@ -62,11 +62,14 @@ export class FinishedNames {
 
   /** Resolves to null for a user who lacks the permission. */
   async read(name: string, signal?: AbortSignal): Promise<NameHistory | null> {
-    const { coordinator, folder } = this;
-    const stored = `${coordinator.keyOf("stored-schedule", name)}/${scheduleKeys.state}`;
-    const own = [folder + escapeName(name), folder];
+    const keys = this.keysOf(name);
     // A role for declared schedules need not cover the stored ones.
-    return (await this.readKeys([...own, stored], signal)) ?? this.readKeys(own, signal);
+    return (await this.readKeys(keys, signal)) ?? this.readKeys(keys.slice(0, -1), signal);
+  }
+
+  /** Like {@link read}, but resolves to null also if the key exists, or if the user may not read the stored schedules. */
+  readUnless(key: string, name: string, signal?: AbortSignal): Promise<NameHistory | null> {
+    return this.readKeys(this.keysOf(name), signal, [key]);
   }
 
   /** For a new record of a user who cannot {@link read}: throws `permission-denied` if its date may have run. */
@@ -94,16 +97,24 @@ export class FinishedNames {
     return [];
   }
 
+  private keysOf(name: string): readonly string[] {
+    const { coordinator, folder } = this;
+    const stored = `${coordinator.keyOf("stored-schedule", name)}/${scheduleKeys.state}`;
+    return [folder + escapeName(name), folder, stored];
+  }
+
   private async readKeys(
     keys: readonly string[],
     signal: AbortSignal | undefined,
+    missing: readonly string[] = [],
   ): Promise<NameHistory | null> {
     const read = await beginTxn(this.coordinator.caller)
-      .do(...keys.map((key) => op.get(key)))
+      .do(...[...keys, ...missing].map((key) => op.get(key)))
       .commit({ repeatable: true, signal })
       .catch(unlessDenied);
     if (read === null) return null;
     const found: readonly (KeyValue | null)[] = read.results;
+    if (found.slice(keys.length).some((each) => each !== null)) return null;
     return {
       finishedMs: timeOf(found[0]),
       forgottenMs: timeOf(found[1]),

@@ -42,6 +42,8 @@ export type RecordDeps = {
 /** Writes what a call has decided after a read. Resolves to null if the record has changed meanwhile. */
 type Attempt<Result> = (found: Found) => Promise<{ readonly result: Result } | null>;
 
+type WriteOptions = Pick<InnerOptions, "repeatable" | "onUnknown">;
+
 const decoder = new TextDecoder();
 
 /** See the top of this file. All methods throw ClientError. */
@@ -66,6 +68,19 @@ export class ScheduleRecord {
       if (history !== null) return this.find();
     }
     return history === null ? declared : { ...declared, history, revision: history.revision };
+  }
+
+  /** Like {@link find}, with one request fewer unless the name is declared. Without a record, it returns no keys. */
+  async findStored(): Promise<Found> {
+    const { coordinator, name, signal } = this.deps;
+    const prefix = `${coordinator.keyOf("schedule", name)}/`;
+    const read = FinishedNames.of(coordinator).readUnless(prefix + scheduleKeys.state, name, signal);
+    const history = await this.explained(read, false);
+    if (history === null) return this.find();
+    if (history.isStored === false)
+      return { kind: "schedule", prefix, keys: new Map(), revision: history.revision, history };
+    const stored = await this.read("stored-schedule", name);
+    return stored.keys.has(scheduleKeys.state) ? stored : this.find();
   }
 
   /** Reads the keys under a schedule's or a handler's name. */
@@ -145,12 +160,12 @@ export class ScheduleRecord {
   }
 
   /** Makes attempts until one succeeds, after this client's earlier changes of the schedule. */
-  change<Result>(attempt: Attempt<Result>): Promise<Result> {
+  change<Result>(attempt: Attempt<Result>, find = () => this.find()): Promise<Result> {
     const { coordinator, name } = this.deps;
     const { clock, requestTimeoutMs } = coordinator.caller.settings;
     const order = coordinator.share(`changes of ${name}`, () => ({ last: Promise.resolve<unknown>(null) }));
     const result = order.last.then(() =>
-      withDeadline(clock, requestTimeoutMs, (deadline) => this.changeWithin(deadline, attempt)),
+      withDeadline(clock, requestTimeoutMs, (deadline) => this.changeWithin(deadline, attempt, find)),
     );
     // The handlers keep `order` from being collected while it has changes.
     order.last = result.then(
@@ -161,20 +176,26 @@ export class ScheduleRecord {
   }
 
   /** Applies the operations unless the record or the removal has changed. Resolves to their revision, or to null. */
-  async swap(
+  swap(
     { prefix, keys, history }: Found,
     operations: readonly Operation<unknown>[],
-    {
-      conditions = [],
-      ...options
-    }: Pick<InnerOptions, "repeatable" | "onUnknown"> & { readonly conditions?: readonly Compare[] } = {},
+    options: WriteOptions = {},
   ): Promise<number | null> {
-    const { coordinator, signal } = this.deps;
     const unchanged = comparedKeys.map((name) =>
       compare.modRevision(prefix + name).equals(keys.get(name)?.modRevision ?? 0),
     );
+    return this.writeIf([...unchanged, ...(history?.unchanged ?? [])], operations, options);
+  }
+
+  /** Applies the operations if the conditions hold. Resolves to their revision, or to null. */
+  async writeIf(
+    conditions: readonly Compare[],
+    operations: readonly Operation<unknown>[],
+    options: WriteOptions = {},
+  ): Promise<number | null> {
+    const { coordinator, signal } = this.deps;
     const write = beginTxn(coordinator.caller)
-      .if(...unchanged, ...(history?.unchanged ?? []), ...conditions)
+      .if(...conditions)
       .do(...operations)
       .commit({ ...options, signal });
     const { succeeded, revision } = await this.explained(write, true);
@@ -192,11 +213,15 @@ export class ScheduleRecord {
     }
   }
 
-  private async changeWithin<Result>(deadline: Deadline, attempt: Attempt<Result>): Promise<Result> {
+  private async changeWithin<Result>(
+    deadline: Deadline,
+    attempt: Attempt<Result>,
+    find: () => Promise<Found>,
+  ): Promise<Result> {
     const { coordinator, signal = coordinator.caller.lifetime } = this.deps;
     for (let conflicts = 0; deadline.leftMs() > 0; conflicts++) {
       if (conflicts > 1) await pause(coordinator.clock, retryDelayMs(1, coordinator.random), signal);
-      const outcome = await attempt(await this.find());
+      const outcome = await attempt(await find());
       if (outcome !== null) return outcome.result;
     }
     throw busyError(`${this.subject} could not be changed, because other replicas kept changing it`);
@@ -204,7 +229,10 @@ export class ScheduleRecord {
 }
 
 /** The write of a record. */
-export function putOf({ prefix, keys }: Found, state: ScheduleState): Operation<unknown> {
+export function putOf(
+  { prefix, keys }: Pick<Found, "prefix" | "keys">,
+  state: ScheduleState,
+): Operation<unknown> {
   const lease = leaseAfter(state, keys.get(scheduleKeys.state)?.lease ?? 0n);
   return op.put(prefix + scheduleKeys.state, formatState(state), { lease });
 }

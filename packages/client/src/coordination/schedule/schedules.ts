@@ -19,7 +19,7 @@ import { recordOf, ScheduleControl } from "./schedule-control.ts";
 import { ScheduleHandler, type StoredJob } from "./schedule-handler.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
 import { readTiming, type ScheduleHandlerOptions, slotsOf } from "./schedule-options.ts";
-import { putOf } from "./schedule-record.ts";
+import { type Found, putOf } from "./schedule-record.ts";
 import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
 import { type Admission, StoredLimit } from "./stored-limit.ts";
@@ -119,7 +119,7 @@ export class Schedules {
     // The time of the call, so that `new Date()` is not past after a slow read.
     const nowMs = coordinator.wallMs();
     if (hasStart(timing.cron)) await record.checkReaders(handler);
-    await record.change(async (found) => {
+    const attempt = async (found: Found) => {
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);
         if (before.handler !== handler) throw takenError(subject, before);
@@ -129,7 +129,8 @@ export class Schedules {
           : { result: null };
       }
       const { history } = found;
-      if (history === undefined)
+      // Only a history that has read the stored record has the condition that it is still missing.
+      if (history?.isStored !== false)
         throw explain(new ClientError("permission-denied", "permission denied"), subject);
       const dateMs = dateOf(timing);
       if (dateMs === history.finishedMs) return { result: null };
@@ -148,12 +149,13 @@ export class Schedules {
         handler,
         argument,
       };
-      const own = { ...found, prefix, keys: new Map() };
+      const put = putOf({ prefix, keys: new Map() }, state);
       const isUndeclared = compare.missing(found.prefix + scheduleKeys.state);
       const create = ({ hasRoom, count }: Admission) =>
-        record.swap(own, [putOf(own, state), count], { conditions: [isUndeclared, hasRoom] });
+        record.writeIf([...history.unchanged, isUndeclared, hasRoom], [put, count]);
       return (await this.limit.admit(subject, found.revision, create)) === null ? null : { result: null };
-    });
+    };
+    await record.change(attempt, () => record.findStored());
   }
 
   /**
