@@ -35,12 +35,15 @@ const { verifyArchive } = require("quorate/operations");
 })();
 `;
 
-/** Reports the archive's dependency, and the archive's chunk of the ES modules. */
+/**
+ * Reports the archive's dependency, and the archive's chunk of the ES modules. The two start scripts contain the archive's code,
+ * and load the dependency when that code first runs.
+ */
 const spy = `
 require("node:module").registerHooks({
   load(url, context, next) {
     const result = next(url, context);
-    const isArchive = !url.endsWith("/serve.cjs") && String(result.source).includes("If-None-Match");
+    const isArchive = !/(serve|command)\\.cjs$/.test(url) && String(result.source).includes("If-None-Match");
     if (isArchive || url.includes("aws4fetch")) require("node:fs").appendFileSync("loaded.txt", url + "\\n");
     return result;
   },
@@ -84,7 +87,7 @@ export function describeArchive(
       assert.equal(loaded(), "");
     });
 
-    test("is written by quorate serve, with the package's version, and read by the commands", async () => {
+    test("is written by quorate serve, with the package's version, and read by the commands and the library", async () => {
       await serveOneWrite("--archive=served", "--archive-encrypt=false");
       assert.match(loaded(), /aws4fetch/);
       writeFileSync(join(cwd, "loaded.txt"), "");
@@ -94,6 +97,9 @@ export function describeArchive(
       assert.ok(readFileSync(join(cwd, "served/head"), "latin1").includes(`"release":"${version}"`));
       const exported = await node(...command, "archive", "restore", "served", "--export", "-");
       assert.ok(exported.includes(btoa("hello")), exported);
+      assert.match(loaded(), /aws4fetch/);
+      const verify = 'await (await import("quorate/operations")).verifyArchive("served")';
+      await node("--require", "./spy.cjs", "--input-type=module", "--eval", verify);
       assert.match(loaded(), /quorate\/dist\//);
     });
 
