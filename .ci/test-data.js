@@ -21,8 +21,8 @@ function download(module) {
 
 const raft = download("go.etcd.io/raft/v3@v3.7.0");
 const porcupine = download("github.com/anishathalye/porcupine@v1.3.1");
-const api = download("go.etcd.io/etcd/api/v3@v3.7.4");
-const server = download("go.etcd.io/etcd/server/v3@v3.7.4");
+const api = download("go.etcd.io/etcd/api/v3@v3.7.5");
+const server = download("go.etcd.io/etcd/server/v3@v3.7.5");
 
 const read = (...parts) => readFileSync(join(...parts), "utf8");
 

@@ -1,5 +1,5 @@
 /**
- * Starts a TypeScript script on Node 24 or newer: `node scripts/launch.js SCRIPT [ARGUMENT…]`.
+ * Starts a TypeScript script on Node 26 or newer: `node scripts/launch.js SCRIPT [ARGUMENT…]`.
  *
  * This is plain JavaScript because it must run on an older Node. npm scripts find the npm package `node` first on their
  * PATH, so usually nothing is left to do here; if that package's install script did not run, this file reports that
@@ -12,7 +12,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { replaceProcess } from "../packages/cli/bin/replace-process.js";
 
-const nodeMajorMin = 24;
+const nodeMajorMin = 26;
 
 /** The Node that the npm package brings; absent when its install script was blocked. */
 const bundledNode = resolve(
@@ -30,7 +30,7 @@ if (script === undefined) {
   const path = resolve(script);
   process.argv.splice(1, process.argv.length - 1, path, ...rest);
   // What was compiled is kept between starts, types taken out.
-  module.enableCompileCache?.();
+  module.enableCompileCache();
   await import(pathToFileURL(path).href);
 } else if (existsSync(bundledNode)) {
   replaceProcess(bundledNode, [resolve(script), ...rest]);

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # .ci/run installs etcd, Chromium and other test tools only as root on Debian.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v5
@@ -52,7 +52,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run build
       - run: node dist/main.js version

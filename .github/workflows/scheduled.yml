@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 300
     # .ci/run installs etcd, Chromium and other test tools only as root on Debian.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       # The lab attaches strace to running members.
       options: --init --cap-add SYS_PTRACE
     steps:
@@ -48,7 +48,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       # The first seed derives from the current time, so each run has a new range.
       - run: npm run sim -- --minutes 120 --out failures
@@ -67,7 +67,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run mutants
 
@@ -80,7 +80,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
           go-version: stable

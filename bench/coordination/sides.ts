@@ -61,7 +61,7 @@ export async function compareSides(
   rounds: number,
 ): Promise<void> {
   for (const { caller } of sides)
-    for (let calls = 0; calls < warmUpLocks; ) calls += (await caller.call("load", "`lock`", loadMs)).calls;
+    for (let calls = 0; calls < warmUpLocks;) calls += (await caller.call("load", "`lock`", loadMs)).calls;
   printHeader("p50 / p99 latency, CPU time", ...sides.map(({ title }) => title));
   for (const title of titles) {
     const results = sides.map((): (LoadResult & { readonly us: number })[] => []);

@@ -14,7 +14,7 @@ const packages = { etcd: ".", benchmark: "go.etcd.io/etcd/v3/tools/benchmark" } 
 
 /** The program's path; null without Go. The first build takes some minutes. */
 export function buildEtcdProgram(name: keyof typeof packages): string | null {
-  const path = programPath(`${name}-3.7.4`);
+  const path = programPath(`${name}-3.7.5`);
   if (existsSync(path)) return path;
   if (!isInstalled("go")) return null;
   process.stderr.write(`building ${name} with Go\n`);

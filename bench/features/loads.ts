@@ -93,7 +93,7 @@ async function fillLargeMap({ client, built }: Build, { items, replica }: Plan):
 const openLargeMap: Load["prepare"] = async ({ build }, plan) => {
   assert(build);
   await fillLargeMap(build, plan);
-  let map: ClientPackage.SharedMap | undefined;
+  let map: ClientPackage.SharedMap<unknown> | undefined;
   return {
     call: async () => void (map = await build.client.map("large")),
     check: () => assert.equal(map?.size, plan.items),

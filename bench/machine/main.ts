@@ -54,7 +54,7 @@ async function cpuUsOf({ replicas }: Side): Promise<number> {
 async function warmUp(side: Side, records: number): Promise<void> {
   const leader = await leaderOf(side);
   await leader.call("load", records, 200, 1000);
-  for (let left = warmUpCommands; left > 0; ) left -= await leader.call("load", records, 1, 250);
+  for (let left = warmUpCommands; left > 0;) left -= await leader.call("load", records, 1, 250);
 }
 
 /** The sides take turns. A side's CPU time includes the others' turns, in which it may finish a checkpoint. */

@@ -114,7 +114,7 @@ function read(store: Store, name: string): void {
   row(`${name}: get, key made each time`, gets, clock(), "gets");
   clock = stopwatch();
   let rows = 0;
-  for (let key = all.key; ; ) {
+  for (let key = all.key; ;) {
     const result = store.range(rangeRequest({ ...all, key, limit: 10_000 }), { count: false });
     if (!result.ok) throw new Error(result.code);
     rows += result.response.kvs.length;

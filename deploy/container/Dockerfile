@@ -2,7 +2,7 @@
 #
 #   docker build --file deploy/container/Dockerfile --tag quorate:0.7.0 release
 #
-FROM node:24-slim
+FROM node:26-slim
 
 COPY quorate-*.tgz /tmp/quorate.tgz
 RUN npm install --global --no-audit --no-fund /tmp/quorate.tgz \

@@ -15,9 +15,7 @@ export type InventoryCommand =
 
 /** A command's result. Errors are values, never exceptions, because every member must continue identically. */
 export type InventoryResult =
-  | { readonly left: number }
-  | { readonly ticket: number; readonly left: number }
-  | { readonly error: string };
+  { readonly left: number } | { readonly ticket: number; readonly left: number } | { readonly error: string };
 
 /** The machine's complete state. */
 export type InventoryState = {

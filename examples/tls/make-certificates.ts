@@ -47,7 +47,7 @@ function issue(commonName: string, issuer: KeyPair | null): KeyPair {
     publicKey,
     { commonName: authorityName, key: isAuthority ? privateKey : createPrivateKey(issuer.key) },
   );
-  return { cert, key: privateKey.export({ type: "pkcs8", format: "pem" }).toString() };
+  return { cert, key: privateKey.export({ type: "pkcs8", format: "pem" }) };
 }
 
 /** Reads a key pair, or makes it if its files are missing. */

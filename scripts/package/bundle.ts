@@ -25,7 +25,7 @@ import { readDependencies, readPeers } from "./workspace.ts";
 const root = resolve(import.meta.dirname, "../..");
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
 /** The oldest Node that the package runs on. */
-export const target = "node22";
+export const target = "node26";
 /** The module that identifies the build. In a checkout it exports null. */
 const buildModule = join(root, "packages/foundation/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */

@@ -3,13 +3,8 @@
  */
 
 import { join } from "node:path";
-import {
-  API,
-  type Checker,
-  type Program,
-  SymbolFlags,
-  type Symbol as TypeSymbol,
-} from "typescript/unstable/sync";
+import { createFileSystemLayer } from "typescript/fs";
+import { API, type Checker, type Program, SymbolFlags, type Symbol as TypeSymbol } from "typescript/sync";
 
 /** Some files and all that they import. Disposing of it stops the compiler's process. */
 export class CompiledSources implements Disposable {
@@ -23,14 +18,9 @@ export class CompiledSources implements Disposable {
     const path = join(root, "tsconfig.members.json");
     const settings = JSON.stringify({ extends: "./tsconfig.json", include: [], files });
     this.root = root;
-    this.api = new API({
-      cwd: root,
-      fs: {
-        readFile: (file) => (file === path ? settings : undefined),
-        fileExists: (file) => (file === path ? true : undefined),
-      },
-    });
-    const project = this.api.updateSnapshot({ openProjects: [path] }).getProject(path);
+    this.api = new API({ cwd: root });
+    const fileSystem = createFileSystemLayer([[path, settings]]);
+    const project = this.api.createSnapshot({ openProjects: [path], fileSystem }).getConfiguredProject(path);
     if (project === undefined) throw new Error(`TypeScript did not read the sources in ${root}`);
     this.checker = project.checker;
     this.program = project.program;
@@ -52,5 +42,6 @@ export class CompiledSources implements Disposable {
 
 /** Whether a symbol is declared by TypeScript's library or by a dependency. */
 export function isForeign(symbol: TypeSymbol | undefined): boolean {
-  return symbol === undefined || /node_modules|^bundled:/.test(symbol.declarations[0]?.path ?? "");
+  const path = symbol?.declarations[0]?.path;
+  return path === undefined || /node_modules|^bundled:/.test(path);
 }

@@ -5,8 +5,8 @@
  * the compiler would expand the names that a reader knows.
  */
 
-import type { Node } from "typescript/unstable/ast";
-import { SymbolFlags, type Type, type Symbol as TypeSymbol } from "typescript/unstable/sync";
+import type { Node } from "typescript/ast";
+import { SymbolFlags, type Type, type Symbol as TypeSymbol } from "typescript/sync";
 import { CompiledSources, isForeign } from "./compiled-sources.ts";
 import { toMarkdown } from "./markdown-text.ts";
 import { opaqueOptions, type Section, sectionSources, sections, type Table } from "./option-sections.ts";

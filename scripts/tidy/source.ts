@@ -12,6 +12,7 @@ import {
   isCallExpression,
   isElementAccessExpression,
   isExportDeclaration,
+  isExpressionWithTypeArguments,
   isHeritageClause,
   isIdentifier,
   isImportDeclaration,
@@ -26,8 +27,8 @@ import {
   type Node,
   type SourceFile,
   SyntaxKind,
-} from "typescript/unstable/ast";
-import { API } from "typescript/unstable/sync";
+} from "typescript/ast";
+import { API } from "typescript/sync";
 import { readComments } from "./comment.ts";
 
 /** A piece of source text and its line number, starting at 1. */
@@ -95,7 +96,7 @@ export function readSources(root: string, paths: readonly string[]): Map<string,
   writeFileSync(project, settings);
   const api = new API({ cwd: root });
   try {
-    const program = api.updateSnapshot({ openProjects: [project] }).getProject(project)?.program;
+    const program = api.createSnapshot({ openProjects: [project] }).getConfiguredProject(project)?.program;
     return new Map(
       paths.map((path) => {
         const file = program?.getSourceFile(join(root, path));
@@ -198,7 +199,7 @@ function readConstruct(draft: Draft, node: Node): void {
     node.token === SyntaxKind.ExtendsKeyword &&
     node.parent.kind !== interfaceKind
   ) {
-    const base = node.types[0]?.expression.getText(draft.file) ?? "";
+    const base = node.types.find(isExpressionWithTypeArguments)?.expression.getText(draft.file) ?? "";
     if (!base.endsWith("Error")) add("inheritance", base);
   } else if (isExportDeclaration(node) && node.exportClause === undefined) add("export-star", "export *");
 }

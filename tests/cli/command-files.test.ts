@@ -273,7 +273,7 @@ test("certificates and keys are read as editors save them, and from a pipe", wit
     if (form === 0 || form === 2) continue;
     const keyFile = form === 3 ? pipe : key;
     writeFileSync(certificate, bytes);
-    writeFileSync(jwt, savedForms(String(signing))[form] ?? "");
+    writeFileSync(jwt, savedForms(signing)[form] ?? "");
     const writing = writeFile(keyFile, savedForms(made("client.key"))[form] ?? "");
     if (keyFile !== pipe) await writing;
     const server = await serveHere(context, [

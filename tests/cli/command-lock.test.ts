@@ -49,7 +49,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
       isOver = true;
     });
     // etcdctl is waiting once its key exists.
-    for (let keys = ""; keys.trim() !== "2"; ) {
+    for (let keys = ""; keys.trim() !== "2";) {
       keys = (await runCommand(["get", "four/", "--prefix", "--count-only", ...at()])).stdout;
     }
     assert.equal(isOver, false);
@@ -61,7 +61,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
     const holder = startCommand(["lock", "five", ...at()]);
     await holder.printed((text) => text.endsWith("\n\n"));
     const waiter = startCommand(["lock", "five", ...at()]);
-    for (let keys = ""; keys.trim() !== "2"; ) {
+    for (let keys = ""; keys.trim() !== "2";) {
       keys = (await runCommand(["get", "five/", "--prefix", "--count-only", ...at()])).stdout;
     }
     waiter.interrupt();

@@ -339,12 +339,12 @@ describe("the registry of one member", () => {
       ];
       return call("register", "db", ...flags, ...more);
     };
-    for (let code = 1; code !== 0; ) ({ code } = await register("db-1", "--role", "primary"));
+    for (let code = 1; code !== 0;) ({ code } = await register("db-1", "--role", "primary"));
     const second = await register("db-2", "--role", "primary");
     assert.equal(second.code, 1);
     assert.match(second.stderr, /db-1 is primary of db/);
     assert.equal((await register("db-2")).code, 0);
-    for (let text = ""; !text.includes("2"); ) text = (await call("list", "-n", "core")).stdout;
+    for (let text = ""; !text.includes("2");) text = (await call("list", "-n", "core")).stdout;
     const verified = await call("verify", "-n", "core", "--http", "/health");
     assert.equal(verified.code, 8);
     assert.match(
@@ -395,7 +395,7 @@ test("registry diff shows differences between partitioned members, and none afte
   );
   const [a, b] = servers.map((server) => server.urls[0] ?? "");
   const both = at(`${a},${b}`);
-  for (let text = ""; !text.startsWith("no differences in default, as a, b see it"); )
+  for (let text = ""; !text.startsWith("no differences in default, as a, b see it");)
     text = (await both("diff")).stdout;
   await Promise.all(proxies.map((proxy) => proxy.stop()));
   const web = ["register", "web", "--address", "10.0.0.1"];
@@ -412,9 +412,9 @@ test("registry diff shows differences between partitioned members, and none afte
   assert.match(alone.stderr, /^a cannot reach b: add the endpoint of b\n$/);
   const warning =
     /response from a: no quorum, b unreachable for \d+s; later changes at those members are missing\n$/;
-  for (let text = ""; !warning.test(text); ) text = (await at(a)("list")).stderr;
+  for (let text = ""; !warning.test(text);) text = (await at(a)("list")).stderr;
   await Promise.all(proxies.map((proxy) => proxy.start()));
-  for (let code = -1; code !== 0; ) ({ code } = await both("diff"));
+  for (let code = -1; code !== 0;) ({ code } = await both("diff"));
   assert.match(await printed(at(b)("list", "web")), /\nhere .*\nthere /);
 });
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readQuoted, splitTokens } from "../../packages/cli/src/client-commands/keys/script-tokens.ts";
 import { parseCompare, parseRequest } from "../../packages/cli/src/client-commands/keys/txn-script.ts";
 import { quote } from "../../packages/cli/src/client-commands/output/go-text.ts";
@@ -101,8 +101,8 @@ test("requests take the flags of their commands", () => {
   assert.equal(Buffer.from(request.value.rangeEnd).toString(), "l");
 });
 
-test("every byte string round-trips through quoting and parsing", () => {
-  fc.assert(
+test("every byte string round-trips through quoting and parsing", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const quoted = Buffer.from(quote(bytes)).toString("latin1");
       const { text, end } = readQuoted(quoted, 0);

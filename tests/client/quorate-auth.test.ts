@@ -68,7 +68,7 @@ suite("a client that logs in by simple tokens", () => {
     for (const endpoint of endpoints) await client.put("app/1", "x", { endpoint });
     await assert.rejects(client.put("other", "x"), { code: "permission-denied", outcome: "refused" });
     await assert.rejects(client.auth.users(), { code: "permission-denied" });
-    await assert.rejects(client.maintenance.defragment({ endpoint: endpoints[0] as string }), {
+    await assert.rejects(client.maintenance.defragment({ endpoint: endpoints[0] }), {
       code: "permission-denied",
     });
     assert.deepEqual(await client.auth.user("app"), ["app"]);

@@ -26,20 +26,13 @@ test("engines, launcher and library agree on the supported Node versions", {
   timeout: 60_000,
 }, (t) => {
   const { engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { engines: unknown };
-  assert.deepEqual(engines, { node: "^22.15.0 || >=23.11.0" });
+  assert.deepEqual(engines, { node: ">=26" });
   const installed = scratch(t);
   cpSync(join(root, "packages/cli/bin"), join(installed, "packages/cli/bin"), { recursive: true });
   mkdirSync(join(installed, "dist"));
   writeFileSync(join(installed, "package.json"), '{ "type": "module" }');
   writeFileSync(join(installed, "dist/main.js"), "");
-  const needed = {
-    "20.19.0": "22.15",
-    "22.14.0": "22.15",
-    "22.15.0": null,
-    "23.10.0": "23.11",
-    "23.11.0": null,
-    "24.0.0": null,
-  };
+  const needed = { "20.19.0": "26", "24.21.0": "26", "25.9.0": "26", "26.0.0": null, "27.0.0": null };
   for (const [version, minimum] of Object.entries(needed)) {
     const launcher = join(installed, "packages/cli/bin/quorate.js");
     const { status, stderr } = spawnSync(process.execPath, [...claiming(version), launcher], {
@@ -51,7 +44,7 @@ test("engines, launcher and library agree on the supported Node versions", {
   }
 });
 
-test("on an early Node 22, starting a member fails and a client warns, both with the version", {
+test("on an older Node, starting a member fails and a client warns, both with the version", {
   timeout: 60_000,
 }, (t) => {
   const dir = scratch(t);
@@ -63,15 +56,15 @@ test("on an early Node 22, starting a member fails and a client warns, both with
     await startMember({ ...place, peers: { a: "127.0.0.1:1" }, stateMachine: {} }).catch(report);
     await startServer(place).catch(report);
     await createClient({ endpoints: ["127.0.0.1:1"] }).close();`;
-  const args = [...claiming("22.14.0"), "--input-type=module", "--eval", program];
+  const args = [...claiming("24.21.0"), "--input-type=module", "--eval", program];
   const { stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: root,
     encoding: "utf8",
     timeout: 50_000,
   });
-  const message = nodeVersionProblem("22.14.0");
+  const message = nodeVersionProblem("24.21.0");
   assert.equal(stdout, `${message}\n${message}\n`, stderr);
-  assert.match(stderr, /QUORATE_NODE_VERSION.*needs Node 22\.15/);
+  assert.match(stderr, /QUORATE_NODE_VERSION.*needs Node 26/);
   assert.deepEqual(readdirSync(dir), []);
 });
 

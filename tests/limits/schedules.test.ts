@@ -24,7 +24,7 @@ function storeAndRun(count: number) {
         );
       let names = Array.from({ length: given }, (_, index) => `user/${index}`);
       // The budget rejects the calls for which it has no room.
-      for (let before = Number.POSITIVE_INFINITY; names.length > 0 && names.length < before; ) {
+      for (let before = Number.POSITIVE_INFINITY; names.length > 0 && names.length < before;) {
         const codes = await Promise.all(names.map((name) => set(name)));
         before = names.length;
         names = names.filter((_, index) => codes[index] === "busy");

@@ -21,8 +21,9 @@ import {
   isThrowStatement,
   type Node,
   type SourceFile,
-} from "typescript/unstable/ast";
-import { API } from "typescript/unstable/sync";
+} from "typescript/ast";
+import { createFileSystemLayer } from "typescript/fs";
+import { API, type Program, type Snapshot } from "typescript/sync";
 import type { Mutant } from "./mutant.ts";
 
 /** A replacement for `[start, end)` of a file. */
@@ -122,10 +123,16 @@ function changesAt(source: SourceFile, node: Node): readonly Omit<Change, "file"
   return [];
 }
 
+function programOf(snapshot: Snapshot): Program {
+  const program = snapshot.getConfiguredProject(project)?.program;
+  if (program === undefined) throw new Error("TypeScript did not open the package");
+  return program;
+}
+
 /** The compiler over one package, in which one file can be replaced temporarily. */
 class Compiler {
   private readonly api: API;
-  private readonly changed = new Map<string, string>();
+  private readonly snapshot: Snapshot;
 
   constructor(files: readonly string[]) {
     const settings = JSON.stringify({
@@ -134,18 +141,13 @@ class Compiler {
       include: [],
       files,
     });
-    this.api = new API({
-      cwd: root,
-      fs: {
-        readFile: (path) => (path === project ? settings : this.changed.get(path)),
-        fileExists: (path) => (path === project ? true : undefined),
-      },
-    });
-    this.api.updateSnapshot({ openProjects: [project] });
+    this.api = new API({ cwd: root });
+    const fileSystem = createFileSystemLayer([[project, settings]]);
+    this.snapshot = this.api.createSnapshot({ openProjects: [project], fileSystem });
   }
 
   read(file: string): SourceFile {
-    const source = this.programAfter([]).getSourceFile(join(root, file));
+    const source = programOf(this.snapshot).getSourceFile(join(root, file));
     if (source === undefined) throw new Error(`TypeScript did not read ${file}`);
     return source;
   }
@@ -153,20 +155,14 @@ class Compiler {
   /** Whether a file with this text has no errors of its own. */
   accepts(file: string, text: string): boolean {
     const path = join(root, file);
-    this.changed.set(path, text);
-    const program = this.programAfter([path]);
-    const isSound =
-      program.getSyntacticDiagnostics(path).length === 0 && program.getSemanticDiagnostics(path).length === 0;
-    this.changed.delete(path);
-    this.programAfter([path]);
-    return isSound;
-  }
-
-  private programAfter(changed: string[]) {
-    const snapshot = this.api.updateSnapshot(changed.length === 0 ? {} : { fileChanges: { changed } });
-    const { program } = snapshot.getProject(project) ?? {};
-    if (program === undefined) throw new Error("TypeScript did not open the package");
-    return program;
+    using changed = this.snapshot.update({
+      fileSystem: createFileSystemLayer([[path, text]]),
+      ensurePrograms: true,
+    });
+    const program = programOf(changed);
+    return (
+      program.getSyntacticDiagnostics(path).length === 0 && program.getSemanticDiagnostics(path).length === 0
+    );
   }
 
   close(): void {

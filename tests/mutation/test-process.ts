@@ -21,7 +21,7 @@ function stretchesOf({ functions }: Profiler.ScriptCoverage): Stretch[] {
   for (const range of ranges.toSorted((one, other) => sizeOf(other) - sizeOf(one)))
     wasRun.fill(range.count > 0 ? 1 : 0, range.startOffset, range.endOffset);
   const stretches: Stretch[] = [];
-  for (let start = wasRun.indexOf(1); start >= 0; ) {
+  for (let start = wasRun.indexOf(1); start >= 0;) {
     const end = wasRun.indexOf(0, start);
     stretches.push([start, end]);
     start = wasRun.indexOf(1, end);

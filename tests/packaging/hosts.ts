@@ -38,7 +38,7 @@ const nest = (major: number): string[] => [
   ...["common", "core"].map((name) => `@nestjs/${name}@${major}`),
   ...["reflect-metadata@0.2", "rxjs@7"],
 ];
-const typeScript = ["typescript@5", "@types/node@22"];
+const typeScript = ["typescript@5", "@types/node@26"];
 
 /** The client is injected by its type, so the test fails if the module and the application have different classes. */
 const nestProgram = `

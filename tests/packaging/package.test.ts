@@ -82,8 +82,8 @@ function project(name: string, files: Record<string, string> = {}): string {
 
 /** Installation is slow. Outside the drills, most projects get the package unpacked where npm would put it. */
 const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
-/** The oldest supported Node version and, in the drills, the newest. */
-const majors = isShort === false ? ["22.15.0", "26"] : ["22.15.0"];
+/** The oldest supported Node version. */
+const oldest = "26.0.0";
 
 test("the manifest names the dependencies of the workspace, which applications may import", () => {
   for (const kind of ["dependencies", "optionalDependencies"] as const)
@@ -231,13 +231,12 @@ function linkPeers(folder: string): void {
 
 describe("installed from the packed file", () => {
   let folder = "";
-  const nodeOf = (major: string): string => join(folder, "node_modules", `node${major}`, "bin", "node");
+  const oldestNode = (): string => join(folder, "node_modules/oldest-node/bin/node");
   before(async () => {
     folder = project("packed");
     // The npm package `node` installs these packages, which hold the binaries.
     const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
-    const nodes = majors.map((major) => `node${major}@npm:${platform}@${major}`);
-    await exec("npm", ["install", tarball, ...nodes], { cwd: folder, env });
+    await exec("npm", ["install", tarball, `oldest-node@npm:${platform}@${oldest}`], { cwd: folder, env });
     linkPeers(folder);
   });
 
@@ -273,7 +272,7 @@ describe("installed from the packed file", () => {
   );
 
   test("the snippets that run until a signal do their work, and exit at SIGINT", async () => {
-    for (const node of [process.execPath, ...majors.map(nodeOf)]) await runServices({ folder, env }, node);
+    for (const node of [process.execPath, oldestNode()]) await runServices({ folder, env }, node);
   });
 
   test("the guide's state machine is simulated, also where the package is not installed beside it", {
@@ -308,10 +307,8 @@ describe("installed from the packed file", () => {
     });
     const flags = "--state-machine main.ts --members 1 --no-faults --seeds 1..2 --jobs 2".split(" ");
     const args = [join(folder, "node_modules/.bin/quorate"), "sim", ...flags];
-    for (const major of majors) {
-      const { stdout } = await exec(nodeOf(major), args, { cwd, env });
-      assert.match(stdout, /2 runs, all passed/);
-    }
+    const { stdout } = await exec(oldestNode(), args, { cwd, env });
+    assert.match(stdout, /2 runs, all passed/);
   });
 
   for (const [module, moduleResolution] of [
@@ -438,22 +435,21 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "\n");
   });
 
-  for (const major of majors)
-    test(`on Node ${major}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
-      writeFileSync(join(folder, "program.js"), counter);
-      const node = nodeOf(major);
-      assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${major}`));
-      // Each run gets its own directory, so that it cannot see an earlier run's files.
-      const cwd = mkdtempSync(join(folder, "run-"));
-      const command = [node, join(folder, "node_modules/.bin/quorate")];
-      await useCommand(cwd, command, command);
-      const ports = (await freePorts(3)).map(String);
-      const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
-      assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
-      assert.equal(stderr, "");
-      const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
-      await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
-    });
+  test(`on Node ${oldest}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
+    writeFileSync(join(folder, "program.js"), counter);
+    const node = oldestNode();
+    assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${oldest}`));
+    // Each run gets its own directory, so that it cannot see an earlier run's files.
+    const cwd = mkdtempSync(join(folder, "run-"));
+    const command = [node, join(folder, "node_modules/.bin/quorate")];
+    await useCommand(cwd, command, command);
+    const ports = (await freePorts(3)).map(String);
+    const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
+    assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
+    assert.equal(stderr, "");
+    const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
+    await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
+  });
 
   test("npx runs the packed file without an installation", { skip: isShort }, () => {
     const npx = ["npx", "--yes", `--package=${tarball}`, "quorate"];

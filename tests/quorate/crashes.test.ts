@@ -292,7 +292,7 @@ test("a replica that closes together with a clientOnly process serves its last w
   const started = Promise.withResolvers<void>();
   const work = client.semaphore("work", { limit: 1 }).run(async () => {
     started.resolve();
-    for (const endMs = Date.now() + 1500; Date.now() < endMs; ) await client.put("step", "");
+    for (const endMs = Date.now() + 1500; Date.now() < endMs;) await client.put("step", "");
   });
   await started.promise;
   await Promise.all([work, client.close(), app.close()]);

@@ -15,7 +15,7 @@ import { serveHere } from "../support/serve-here.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 
-test("the examples of the README and the guides use no syntax that Node 22 lacks", async () => {
+test("the examples of the README and the guides use no syntax that Node 26 lacks", async () => {
   const pages = globSync(["README.md", "docs/{coordination,client,guide-*}.md"], { cwd: root });
   assert.ok(pages.length >= 10);
   for (const page of pages) {
@@ -27,9 +27,9 @@ test("the examples of the README and the guides use no syntax that Node 22 lacks
       const isPasted = isFirst && !code.includes("defineMachine(");
       const options = { loader: isPasted ? "js" : "ts", sourcefile: `${page}#${at + 1}` } as const;
       // esbuild rewrites only the syntax that its target lacks.
-      const rewritten = await transform(code, { ...options, target: "node22.15" });
+      const rewritten = await transform(code, { ...options, target: "node26" });
       const unchanged = await transform(code, { ...options, target: "esnext" });
-      assert.ok(rewritten.code === unchanged.code, `${options.sourcefile} needs a later Node than 22.15`);
+      assert.ok(rewritten.code === unchanged.code, `${options.sourcefile} needs a later Node than 26`);
     }
   }
 });

@@ -216,7 +216,7 @@ describe("access to the dashboard", { skip: noChromium, timeout: 400_000 }, () =
 
   test("JWT: a login works until its token expires, users change, or it is ended", async (context) => {
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    const pem = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+    const pem = privateKey.export({ type: "pkcs8", format: "pem" });
     const keyFile = save(scratch(context), "jwt.pem", pem);
     const member = await startMember(context, "signed", {
       flags: [`--auth-token=jwt,sign-method=ES256,priv-key=${keyFile},ttl=1h`],

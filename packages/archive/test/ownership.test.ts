@@ -85,7 +85,7 @@ async function firstState(all: Processes, model: Model): Promise<State> {
   let first = processes[0] as Process;
   let version = all.none;
   for (const operation of model.prelude)
-    for (first = await all.begin(first, operation, 0); first.running !== null; ) {
+    for (first = await all.begin(first, operation, 0); first.running !== null;) {
       const before = version;
       version = await all.execute(first, before);
       first = await all.respond(first, before, 0);

@@ -218,7 +218,7 @@ for (const [title, isLost, delayMs] of [
     const ownership = new Ownership(objects);
     const succession = new Succession(objects, ownership);
     const poll = () => ownership.read().then(() => succession.isNext({ term: 1, index: 9 }));
-    for (const endMs = site.nowMs + 12 * outageLimitMs; !(await poll().catch(() => false)); ) {
+    for (const endMs = site.nowMs + 12 * outageLimitMs; !(await poll().catch(() => false));) {
       assert.ok(site.nowMs < endMs, "the count does not reach the expiry");
       await site.sleep(outageLimitMs / 10);
     }

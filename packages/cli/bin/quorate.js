@@ -21,11 +21,10 @@ if (
 
 const source = new URL("../src/main.ts", import.meta.url);
 const isCheckout = existsSync(source);
-const [major, minor] = process.versions.node.split(".").map(Number);
-// For the package, the same as `engines` in package.json.
-const [majorMin, minorMin] = isCheckout ? [24, 0] : major === 23 ? [23, 11] : [22, 15];
+// The same as `engines` in package.json.
+const majorMin = 26;
 
-if (major > majorMin || (major === majorMin && minor >= minorMin)) {
+if (Number.parseInt(process.versions.node, 10) >= majorMin) {
   // The compile cache halves the start-up time. The command works without it.
   const cache = isCheckout ? "../../daemon/src/compile-cache.ts" : "../../../dist/compile-cache.js";
   (await import(cache).catch(() => null))?.enablePrivateCompileCache();
@@ -39,9 +38,8 @@ if (major > majorMin || (major === majorMin && minor >= minorMin)) {
     // Its install script may have been blocked.
   }
   if (node === null) {
-    const needed = minorMin === 0 ? majorMin : `${majorMin}.${minorMin}`;
     process.stderr.write(
-      `quorate needs Node ${needed} or newer; this is v${process.versions.node}. Install it, or add the npm package "node" to your project.\n`,
+      `quorate needs Node ${majorMin} or newer; this is v${process.versions.node}. Install it, or add the npm package "node" to your project.\n`,
     );
     process.exit(1);
   }

@@ -55,7 +55,7 @@ function readCommandLine(): Buffer | null {
 
 function splitAtZeros(raw: Buffer): Buffer[] {
   const parts: Buffer[] = [];
-  for (let from = 0; from < raw.length; ) {
+  for (let from = 0; from < raw.length;) {
     const end = raw.indexOf(0, from);
     const to = end < 0 ? raw.length : end;
     parts.push(raw.subarray(from, to));
@@ -68,7 +68,7 @@ function splitAtZeros(raw: Buffer): Buffer[] {
 export function textOfBytes(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString("utf8");
   let text = "";
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = [1, 2, 3, 4].find(
       (size) => at + size <= bytes.length && isUtf8(bytes.subarray(at, at + size)),
     );

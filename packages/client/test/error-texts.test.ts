@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http2";
+import { createServer, type ServerHttp2Stream } from "node:http2";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
@@ -17,7 +17,7 @@ async function startClient(t: TestContext, { isSilent = false, onCall = () => {}
     "grpc-status": 14,
     "grpc-message": "etcdserver: request timed out",
   };
-  const server = createServer().on("stream", (stream) => {
+  const server = createServer().on("stream", (stream: ServerHttp2Stream) => {
     stream.on("error", () => undefined).resume();
     onCall();
     if (!isSilent) stream.respond(timedOut, { endStream: true });

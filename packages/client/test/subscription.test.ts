@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Event, EventType, KeyValue as WireKeyValue } from "@quorate/etcd-api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ClientError } from "../src/index.ts";
 import { Subscription } from "../src/watches/subscription.ts";
 
@@ -21,19 +21,19 @@ test("revisions are delivered complete, in order and once, however responses are
     cuts: fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 1 }),
   });
   await fc.assert(
-    fc.asyncProperty(plan, async ({ sizes, cuts }) => {
+    fc.property(plan, async ({ sizes, cuts }) => {
       const events = sizes.flatMap((size, index) =>
         Array.from({ length: size }, (_, key) => put(index + 5, key)),
       );
       const subscription = new Subscription({ prefix: "" }, bounds, () => {});
       subscription.confirm(4);
       const seen: number[][] = [];
-      for (let from = 0; from < events.length; ) {
+      for (let from = 0; from < events.length;) {
         const to = Math.min(events.length, from + (cuts[from % cuts.length] ?? 1));
         subscription.take(events.slice(from, to), to < events.length);
         from = to;
       }
-      for (let count = 0; count < events.length; ) {
+      for (let count = 0; count < events.length;) {
         const { value } = await subscription.next();
         const revisions = value?.events.map(({ keyValue }) => keyValue.modRevision) ?? [];
         seen.push(revisions);

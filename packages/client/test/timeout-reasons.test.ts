@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http2";
+import { createServer, type ServerHttp2Stream } from "node:http2";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { freePort } from "@quorate/testkit";
@@ -47,7 +47,7 @@ test("each timeout in the wait for a login gives the server's reason once", limi
     "grpc-status": 14,
     "grpc-message": "etcdserver: no leader",
   };
-  const server = createServer().on("stream", (stream) => {
+  const server = createServer().on("stream", (stream: ServerHttp2Stream) => {
     stream.resume().respond(noLeader, { endStream: true });
   });
   await once(server.listen(port, "127.0.0.1"), "listening");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FilterError } from "../src/filter/expression.ts";
 import { Filter, type Shape } from "../src/filter/filter.ts";
 import { compilePattern, PatternError } from "../src/filter/pattern.ts";
@@ -167,7 +167,7 @@ describe("a pattern", () => {
     return compilePattern(source)(text);
   }
 
-  it("matches the same strings as JavaScript's RegExp", () => {
+  it("matches the same strings as JavaScript's RegExp", async () => {
     const atom = fc.constantFrom(
       "a",
       "b",
@@ -200,7 +200,7 @@ describe("a pattern", () => {
         )
         .map((parts) => parts.join("")),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         pattern,
         fc.string({ unit: fc.constantFrom("a", "b", "c", "1", "-", "\n", "é"), maxLength: 8 }),

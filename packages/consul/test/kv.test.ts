@@ -298,7 +298,7 @@ it("concurrent increments of a counter lose no update", async () => {
   await cluster.told("PUT /v1/kv/count", "0");
   const increments = 10;
   const count = async (host: (typeof cluster.hosts)[0]): Promise<void> => {
-    for (let done = 0; done < increments; ) {
+    for (let done = 0; done < increments;) {
       const { text } = await cluster.begin("GET /v1/kv/count", {}, host);
       const [entry] = JSON.parse(text) as [{ Value: string; ModifyIndex: number }];
       const next = String(Number(Buffer.from(entry.Value, "base64").toString()) + 1);

@@ -21,7 +21,7 @@ test("a consistent namespace has the same routes, for instances that report thei
   };
   /** The directory follows the store. */
   const until = async (line: string, isRight: (answer: string) => boolean): Promise<void> => {
-    for (let index = "0"; ; ) {
+    for (let index = "0"; ;) {
       const answer = await fetch(`${consul.urls[0]}/v1/${line}&index=${index}&wait=5s`);
       const text = await answer.text();
       if (isRight(text)) return;

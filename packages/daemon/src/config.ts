@@ -26,9 +26,7 @@ export type ReadText = (path: string) => string;
 
 /** The configuration of a start, or a request for the help or the version. */
 export type ServeRequest =
-  | { readonly wants: "help" }
-  | { readonly wants: "version" }
-  | ({ readonly wants: "server" } & Given);
+  { readonly wants: "help" } | { readonly wants: "version" } | ({ readonly wants: "server" } & Given);
 
 /**
  * The command line overrides the environment. A configuration file, named by either, overrides both, but

@@ -57,8 +57,7 @@ export type DaemonHost = {
 
 /** How a run ended. An error has already been logged or printed. */
 export type DaemonOutcome =
-  | { readonly kind: "stopped" }
-  | { readonly kind: "start-failed" | "member-failed"; readonly error: Error };
+  { readonly kind: "stopped" } | { readonly kind: "start-failed" | "member-failed"; readonly error: Error };
 
 /**
  * Runs a member until it is stopped, is removed from the cluster or fails, and then flushes the logs. The caller must exit the

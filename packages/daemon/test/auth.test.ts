@@ -7,8 +7,8 @@ import { refusal, settings } from "@quorate/testkit/fixtures/server/given";
 
 const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const files = {
-  "/private.pem": String(privateKey.export({ format: "pem", type: "pkcs8" })),
-  "/public.pem": String(publicKey.export({ format: "pem", type: "spki" })),
+  "/private.pem": privateKey.export({ format: "pem", type: "pkcs8" }),
+  "/public.pem": publicKey.export({ format: "pem", type: "spki" }),
   "/secret": "s".repeat(64),
 };
 const given = (args: string) => settings({ args, files });

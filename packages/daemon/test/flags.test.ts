@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { outsideData } from "@quorate/testkit/fixtures/outside-data";
 import { assignments, given, refusal } from "@quorate/testkit/fixtures/server/given";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { findFlag, flagTable, suggestFlag } from "../src/config/flag-table.ts";
 import { readGiven } from "../src/config.ts";
 
@@ -202,9 +202,9 @@ test("every etcd flag exists, with etcd's default", { skip }, () => {
   }
 });
 
-test("a flag name with one wrong letter always gets a suggestion", () => {
+test("a flag name with one wrong letter always gets a suggestion", async () => {
   const names = flagTable.map(({ name }) => name).filter((name) => name.length > 6);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...names), fc.nat(), (name, seed) => {
       const at = 1 + (seed % (name.length - 1));
       const wrong = `${name.slice(0, at)}#${name.slice(at + 1)}`;

@@ -24,7 +24,7 @@ import { type Health, instanceKey, readEndpoint, rolesPrefix } from "@quorate/re
 import { until } from "@quorate/testkit";
 import { makeConsistent, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Application, Backend, Incarnation as LiveIncarnation } from "../src/backends/backend.ts";
 import { openBackend } from "../src/backends/open-backend.ts";
 import { fromRecord, fromWire, type ServiceInstance } from "../src/instance.ts";
@@ -332,7 +332,7 @@ describe("a namespace behaves like the model", { concurrency: true }, () => {
     test(`${target}, through the ${way}`, { skip: target === "etcd" && noEtcd }, async () => {
       const endpoints = target === "etcd" ? (etcd?.endpoints ?? []) : urlsOf(members);
       await using client = await connect({ endpoints });
-      const property = fc.asyncProperty(sequences, async (operations) => {
+      const property = fc.property(sequences, async (operations) => {
         const namespace = `model-${namespaces++}`;
         if (target === "cp") await makeConsistent(members, namespace);
         const mode = target === "ap" ? "ap" : "cp";
@@ -347,11 +347,7 @@ describe("a namespace behaves like the model", { concurrency: true }, () => {
           for (const context of contexts) await context.client.close();
         }
       });
-      await fc.assert(property, {
-        ...runs,
-        examples: [[tour]],
-        includeErrorInReport: true,
-      });
+      await fc.assert(property, { ...runs, examples: [[tour]] });
     });
   }
 });

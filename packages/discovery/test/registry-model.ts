@@ -3,7 +3,7 @@
  */
 
 import type { Health } from "@quorate/registry";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Everything that a registration says. */
 export type Description = {

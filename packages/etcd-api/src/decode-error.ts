@@ -13,13 +13,7 @@
  * - `depth`, `elements`: a limit of the caller is passed.
  */
 export type DecodeErrorCode =
-  | "truncated"
-  | "varint"
-  | "tag"
-  | "utf8"
-  | "unsafe-integer"
-  | "depth"
-  | "elements";
+  "truncated" | "varint" | "tag" | "utf8" | "unsafe-integer" | "depth" | "elements";
 
 /** The only error that decoding throws, whatever the bytes. */
 export class DecodeError extends Error {

@@ -7,11 +7,7 @@ import type { Field, MessageType } from "./message-type.ts";
 
 /** A value in the JSON form of a message. */
 export type JsonValue =
-  | boolean
-  | number
-  | string
-  | readonly JsonValue[]
-  | { readonly [name: string]: JsonValue };
+  boolean | number | string | readonly JsonValue[] | { readonly [name: string]: JsonValue };
 
 /** A message as JSON data. */
 export type JsonObject = { readonly [name: string]: JsonValue };

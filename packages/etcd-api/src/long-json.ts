@@ -94,7 +94,7 @@ class LongJson {
   private *longString(): Generator<void, string, void> {
     const end = this.endOfString(this.at);
     const pieces: string[] = [];
-    for (let from = this.at + 1; from < end; ) {
+    for (let from = this.at + 1; from < end;) {
       let to = Math.min(end, from + turnChars);
       const escape = to === end ? -1 : this.text.lastIndexOf("\\", to - 1);
       if (escape > to - escapeChars) {

@@ -16,15 +16,7 @@ export type LongForm = "id" | "exact" | "clamped";
 
 /** Kinds of values. */
 export type FieldKind =
-  | "bool"
-  | "int32"
-  | "uint32"
-  | "int64"
-  | "uint64"
-  | "string"
-  | "bytes"
-  | "enum"
-  | "message";
+  "bool" | "int32" | "uint32" | "int64" | "uint64" | "string" | "bytes" | "enum" | "message";
 
 /** Numbers of an enum by their names. */
 export type EnumValues = Readonly<Record<string, number>>;

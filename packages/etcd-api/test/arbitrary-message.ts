@@ -2,7 +2,7 @@
  * Random messages of any type, driven by its fields.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Field, MessageType } from "../src/index.ts";
 
 /** Messages inside each other in what is made. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AuthRoleAddRequest,
   CompactionRequest,
@@ -180,9 +180,9 @@ describe("malformed input", () => {
     );
   });
 
-  test("arbitrary bytes yield a message or a DecodeError", () => {
+  test("arbitrary bytes yield a message or a DecodeError", async () => {
     const type = fc.constantFrom(...messageTypes);
-    fc.assert(
+    await fc.assert(
       fc.property(type, fc.uint8Array({ maxLength: 64 }), (type, bytes) => {
         decodeOrRefuse(type, bytes);
       }),
@@ -190,7 +190,7 @@ describe("malformed input", () => {
     );
   });
 
-  test("a corrupted message is either rejected, or decoded and can be re-encoded", () => {
+  test("a corrupted message is either rejected, or decoded and can be re-encoded", async () => {
     const damaged = fc.constantFrom(...messageTypes).chain((type) =>
       fc.record({
         type: fc.constant(type),
@@ -200,7 +200,7 @@ describe("malformed input", () => {
         cut: fc.nat(),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, ({ type, bytes, at, byte, cut }) => {
         if (bytes.length === 0) return;
         const copy = bytes.slice();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   Compare,
   encode,
@@ -37,9 +37,9 @@ function encodeInParts<T extends object>(type: MessageType<T>, message: T): Uint
   return target;
 }
 
-test("incremental and one-shot encoding and JSON parsing agree for every message type", () => {
+test("incremental and one-shot encoding and JSON parsing agree for every message type", async () => {
   for (const type of messageTypes.values()) {
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
         assert.deepEqual(encodeInParts(type, message), new Uint8Array(encode(type, message)));
         const text = toJsonText(type, message);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AlarmResponse,
   AuthRoleGrantPermissionRequest,
@@ -252,8 +252,8 @@ describe("JSON decoding", () => {
   });
 });
 
-test("every message round-trips through JSON", () => {
-  fc.assert(
+test("every message round-trips through JSON", async () => {
+  await fc.assert(
     fc.property(
       fc
         .constantFrom(...messageTypes)

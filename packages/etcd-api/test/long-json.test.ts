@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { JsonError } from "../src/json-error.ts";
 import { parseJson } from "../src/json-input.ts";
 import { parseJsonInParts } from "../src/long-json.ts";
@@ -24,8 +24,8 @@ function surrounded(text: string): readonly string[] {
   ];
 }
 
-test("incremental and one-shot parsing of long JSON agree", () => {
-  fc.assert(
+test("incremental and one-shot parsing of long JSON agree", async () => {
+  await fc.assert(
     fc.property(fc.json(), (value) => {
       for (const text of surrounded(value)) assert.deepEqual(readInParts(text).json, parseJson(text));
     }),
@@ -33,7 +33,7 @@ test("incremental and one-shot parsing of long JSON agree", () => {
   );
 });
 
-test("a long string or key is parsed incrementally, wherever its escapes are", () => {
+test("a long string or key is parsed incrementally, wherever its escapes are", async () => {
   const escapes = ["\\\\", '\\"', "\\n", "\\u00e9", "\\ud83d\\ude00", "é", "x"];
   const part = fc.array(fc.constantFrom(...escapes), { minLength: 1, maxLength: 12 });
   const property = fc.property(part, fc.nat(12), (some, shift) => {
@@ -44,7 +44,7 @@ test("a long string or key is parsed incrementally, wherever its escapes are", (
       assert.ok(JSON.stringify(read.json) === JSON.stringify(JSON.parse(text)));
     }
   });
-  fc.assert(property, { numRuns: 20, seed: 7 });
+  await fc.assert(property, { numRuns: 20, seed: 7 });
   for (const wrong of ["\\x", "\n", "\\"]) {
     const text = `{"a": "${"y".repeat(200_000)}${wrong}"}`;
     assert.throws(() => readInParts(text), JsonError);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { decode, encode, type Field, type MessageType, messageTypes } from "../src/index.ts";
 import { arbitraryMessage } from "./arbitrary-message.ts";
@@ -69,8 +69,8 @@ function plain(type: protobuf.Type, message: protobuf.Message): Record<string, u
 describe("the codec interoperates with protobufjs", () => {
   for (const type of messageTypes) {
     const foreignType = root.lookupType(type.name);
-    test(type.name, () => {
-      fc.assert(
+    test(type.name, async () => {
+      await fc.assert(
         fc.property(arbitraryMessage(type), (message) => {
           const bytes = encode(type, message);
           const foreign = toForeign(type, message);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   int32Size,
   int64NumberSize,
@@ -37,7 +37,7 @@ function written(size: number, write: (room: Uint8Array, end: number) => number)
 /** Both sides of every power of two that a varint's length may change at, and of every other. */
 const edges = Array.from({ length: 64 }, (_, bit) => [2n ** BigInt(bit) - 1n, 2n ** BigInt(bit)]).flat();
 
-test("boundary and random 64-bit integers are encoded as the expected varints", () => {
+test("boundary and random 64-bit integers are encoded as the expected varints", async () => {
   const check = (value: bigint): void => {
     const bytes = varint(value);
     const isSigned = BigInt.asIntN(64, value) === value;
@@ -51,10 +51,12 @@ test("boundary and random 64-bit integers are encoded as the expected varints", 
   for (const edge of edges) check(edge);
   for (const edge of edges.slice(0, -1)) check(-edge);
   check(-(2n ** 63n));
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), { seed: 20_260_805 });
+  await fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), {
+    seed: 20_260_805,
+  });
 });
 
-test("boundary and random safe integers are encoded as the expected varints", () => {
+test("boundary and random safe integers are encoded as the expected varints", async () => {
   const check = (value: number): void => {
     const bytes = varint(BigInt(value));
     assert.equal(int64NumberSize(value), bytes.length);
@@ -76,11 +78,11 @@ test("boundary and random safe integers are encoded as the expected varints", ()
     check(edge);
     check(0 - edge);
   }
-  fc.assert(fc.property(fc.maxSafeInteger(), check), { seed: 20_260_806 });
+  await fc.assert(fc.property(fc.maxSafeInteger(), check), { seed: 20_260_806 });
 });
 
-test("a string's encoded size is its UTF-8 length", () => {
-  fc.assert(
+test("a string's encoded size is its UTF-8 length", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
       const bytes = new TextEncoder().encode(text);
       const size = stringSize(text);

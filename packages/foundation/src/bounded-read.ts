@@ -32,7 +32,7 @@ export function readBoundedSync(source: string | number, bytesMax: number = inpu
   try {
     const buffer = Buffer.alloc(chunkBytes);
     const chunks: Buffer[] = [];
-    for (let total = 0; total <= bytesMax; ) {
+    for (let total = 0; total <= bytesMax;) {
       const count = readSync(descriptor, buffer);
       if (count === 0) return Buffer.concat(chunks);
       chunks.push(Buffer.from(buffer.subarray(0, count)));

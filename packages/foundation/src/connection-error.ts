@@ -4,14 +4,7 @@
 
 /** Why a connection failed. `closed`: it existed and the other side ended it. */
 export type ConnectionError =
-  | "dns"
-  | "tls"
-  | "rejected"
-  | "refused"
-  | "no-route"
-  | "timeout"
-  | "closed"
-  | "other";
+  "dns" | "tls" | "rejected" | "refused" | "no-route" | "timeout" | "closed" | "other";
 
 /** In the order in which they are tried: a lookup or a handshake can time out too. */
 const patterns: readonly (readonly [ConnectionError, RegExp])[] = [

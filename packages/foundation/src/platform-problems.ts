@@ -32,9 +32,7 @@ function permissionProblem({ syncs = false, scopes = [], directory }: Needs): st
   if (permission === undefined) return null;
   if (syncs && isSyncDenied())
     return "Node's permission model disables fsync, which a member needs. Remove --permission, or use join() and pass Node's flags on the command line, not in NODE_OPTIONS.";
-  // Older releases do not restrict the network.
-  const network = process.allowedNodeEnvironmentFlags.has(flags.net) ? (["net"] as const) : [];
-  const missing: string[] = [...scopes, ...network]
+  const missing: string[] = [...scopes, "net" as const]
     .filter((one) => !permission.has(one))
     .map((one) => flags[one]);
   for (const access of ["read", "write"])

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RisingMap } from "@quorate/foundation";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Mostly the next number, or the one behind it; now and then an earlier one. Taken: the oldest, or any. */
 const step = fc.oneof(
@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.tuple(fc.constant("take oldest"), fc.nat(1)) },
 );
 
-test("RisingMap: matches a Map, and iterates in key order", () => {
+test("RisingMap: matches a Map, and iterates in key order", async () => {
   const holds = (steps: [string, number][]): void => {
     const map = new RisingMap<{ at: number }>();
     const model = new Map<number, { at: number }>();
@@ -36,7 +36,10 @@ test("RisingMap: matches a Map, and iterates in key order", () => {
       for (let near = key - 3; near <= key + 3; near++) assert.equal(map.get(near), model.get(near));
     }
   };
-  fc.assert(fc.property(fc.array(step, { maxLength: 300, size: "max" }), holds), { numRuns: 100, seed: 1 });
+  await fc.assert(fc.property(fc.array(step, { maxLength: 300, size: "max" }), holds), {
+    numRuns: 100,
+    seed: 1,
+  });
 });
 
 test("RisingMap: is reusable after growing and emptying, and may be modified during iteration", () => {

@@ -56,7 +56,7 @@ export class CommandLedger {
     ledger.nowMs = reader.varint();
     ledger.index = reader.varint();
     for (const block of blocks)
-      for (reader.open(block); reader.remaining > 0; ) {
+      for (reader.open(block); reader.remaining > 0;) {
         const [isBatch, key, atMs, check] = [
           reader.flag(),
           reader.exactText(),

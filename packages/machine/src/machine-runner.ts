@@ -79,7 +79,7 @@ export function encodeOutcomes(outcomes: readonly MachineOutcome[]): Uint8Array 
 /** Reverses {@link encodeOutcomes}. */
 export function decodeOutcomes(bytes: Uint8Array): MachineOutcome[] {
   const outcomes: MachineOutcome[] = [];
-  for (const reader = new ByteReader(bytes); reader.remaining > 0; )
+  for (const reader = new ByteReader(bytes); reader.remaining > 0;)
     outcomes.push(
       reader.flag()
         ? { kind: "returned", value: readValue(reader), isRepeat: true }

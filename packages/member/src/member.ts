@@ -259,7 +259,7 @@ export class Member<Result> {
   /** The committed commands after an index that are not completely applied here. @internal */
   *unappliedCommands(afterIndex: number): Generator<{ readonly index: number; readonly data: Uint8Array }> {
     const { node, replica, limits } = this.engine;
-    for (let next = Math.max(afterIndex, replica.applied) + 1; next <= node.commit; ) {
+    for (let next = Math.max(afterIndex, replica.applied) + 1; next <= node.commit;) {
       const entries = node.committedEntries(next, limits.messageBytesMax);
       // Only a follower can lack them, while it installs a snapshot.
       if (entries.length === 0) return;

@@ -102,7 +102,7 @@ export class Start<Settings extends NodeSettings, Started> {
   async run(): Promise<Started> {
     const { life, plan } = this;
     await plan.directory.makePrivate();
-    for (let step = await this.next(); ; ) {
+    for (let step = await this.next(); ;) {
       switch (step.kind) {
         case "stop":
           throw life.archive?.error ?? definiteError("refused", step.text);

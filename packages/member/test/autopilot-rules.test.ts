@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ClusterView, decide, type Observed } from "../src/autopilot/decide.ts";
 import { autopilotTimingDefault } from "../src/discovery/settings.ts";
 
@@ -76,8 +76,8 @@ function settle(start: ClusterView): ClusterView {
   return assert.fail("the decisions do not end");
 }
 
-test("autopilot terminates, keeps the voter count, and replaces dead voters with standbys", () => {
-  fc.assert(
+test("autopilot terminates, keeps the voter count, and replaces dead voters with standbys", async () => {
+  await fc.assert(
     fc.property(views, (start) => {
       const view = settle(start);
       const voters = votersOf(view);
@@ -95,8 +95,8 @@ test("autopilot terminates, keeps the voter count, and replaces dead voters with
   );
 });
 
-test("autopilot maximizes the voters' zones and makes the highest-priority voter leader", () => {
-  fc.assert(
+test("autopilot maximizes the voters' zones and makes the highest-priority voter leader", async () => {
+  await fc.assert(
     fc.property(views, (start) => {
       const healthy = start.members.map((member) => ({
         ...member,
@@ -179,7 +179,7 @@ for (const [title, view, expected] of departures) {
   });
 }
 
-test("with visitors, the decisions end, and the listed voters are a majority", () => {
+test("with visitors, the decisions end, and the listed voters are a majority", async () => {
   const replica = fc.record({
     ...{
       isVoter: fc.boolean(),
@@ -221,7 +221,10 @@ test("with visitors, the decisions end, and the listed voters are a majority", (
       assert.ok(2 * voters.filter(({ placement }) => placement?.isListed).length > voters.length);
     },
   );
-  fc.assert(property, { seed: 1, numRuns: process.env["QUORATE_LONG_TESTS"] === undefined ? 3000 : 60_000 });
+  await fc.assert(property, {
+    seed: 1,
+    numRuns: process.env["QUORATE_LONG_TESTS"] === undefined ? 3000 : 60_000,
+  });
 });
 
 test("a standby with the highest priority in the leader's zone becomes the leader", () => {

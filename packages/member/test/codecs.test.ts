@@ -7,7 +7,7 @@ import { definiteError } from "@quorate/foundation/member-error";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemberError } from "../src/index.ts";
 import { decodePlacement, decodeProposals, encodePlacement, encodeProposals } from "../src/peer-requests.ts";
 import { decodeEnvelope, type EnvelopeBody, encodeEnvelope, type Origin } from "../src/replica/envelope.ts";
@@ -34,7 +34,7 @@ const body: fc.Arbitrary<EnvelopeBody> = fc.oneof(
 );
 
 /** Bytes that are not what a decoder expects give its error or a value, never anything else. */
-function assertSafe(decode: (garbage: Uint8Array) => unknown, valid: Uint8Array): void {
+async function assertSafe(decode: (garbage: Uint8Array) => unknown, valid: Uint8Array): Promise<void> {
   const attempt = (garbage: Uint8Array): void => {
     try {
       decode(garbage);
@@ -43,9 +43,9 @@ function assertSafe(decode: (garbage: Uint8Array) => unknown, valid: Uint8Array)
     }
   };
   for (let length = 0; length < valid.length; length++) attempt(valid.subarray(0, length));
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), attempt), { numRuns: 300 });
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), attempt), { numRuns: 300 });
   const flips = fc.tuple(fc.nat({ max: valid.length - 1 }), fc.nat({ max: 255 }));
-  fc.assert(
+  await fc.assert(
     fc.property(flips, ([position, value]) => {
       const damaged = valid.slice();
       damaged[position] = value;
@@ -63,8 +63,8 @@ test("numbers of all sizes round-trip", () => {
     assert.throws(() => new ByteWriter().varint(value), RangeError);
 });
 
-test("entry envelopes round-trip", () => {
-  fc.assert(
+test("entry envelopes round-trip", async () => {
+  await fc.assert(
     fc.property(origin, body, (from, what) => {
       assert.deepEqual(decodeEnvelope(encodeEnvelope(from, what)), { origin: from, ...what });
     }),
@@ -81,9 +81,9 @@ test("an envelope of an unknown version or kind gets an error with the remedy", 
   assert.throws(() => decodeEnvelope(stranger), /unknown kind 15; upgrade/);
 });
 
-test("a malformed envelope is rejected", () => {
+test("a malformed envelope is rejected", async () => {
   const data = encodeEnvelope({ member: 1, nonce: 2, serial: 3 }, { kind: "close-session", session: 4 });
-  assertSafe(decodeEnvelope, data);
+  await assertSafe(decodeEnvelope, data);
 });
 
 test("a large command is forwarded to the leader without copying, also on retries", () => {
@@ -100,8 +100,8 @@ test("a large command is forwarded to the leader without copying, also on retrie
     assert.deepEqual(decodeProposals(encodeProposals(9, batch)), { term: 9, batch: batch.map(() => copy) });
 });
 
-test("requests between members round-trip", () => {
-  fc.assert(
+test("requests between members round-trip", async () => {
+  await fc.assert(
     fc.property(fc.array(bytes), safe, safe, (batch, index, term) => {
       assert.deepEqual(decodeProposals(encodeProposals(7, batch)), { term: 7, batch });
       assert.deepEqual(decodePlacement(encodePlacement({ index, term })), { index, term });
@@ -110,8 +110,8 @@ test("requests between members round-trip", () => {
   const error = decodePlacement(encodePlacement(definiteError("transferring", "wait")));
   assert.ok(error instanceof MemberError);
   assert.deepEqual([error.code, error.definite, error.message], ["transferring", true, "wait"]);
-  assertSafe(decodeProposals, encodeProposals(7, [text("one"), text("two")]));
-  assertSafe(decodePlacement, encodePlacement(definiteError("no-leader", "nobody")));
+  await assertSafe(decodeProposals, encodeProposals(7, [text("one"), text("two")]));
+  await assertSafe(decodePlacement, encodePlacement(definiteError("no-leader", "nobody")));
 });
 
 test("a session table round-trips in order of use", () => {
@@ -145,12 +145,12 @@ test("a restored session table evicts the same sessions as the original", () => 
   }
 });
 
-test("a malformed session table is rejected", () => {
+test("a malformed session table is rejected", async () => {
   const table = new SessionTable(3);
   table.open(7);
   table.record(7, 1, text("result"));
   const decode = (garbage: Uint8Array): void => new SessionTable(3).decode(garbage);
-  assertSafe(decode, table.encode());
+  await assertSafe(decode, table.encode());
   const newer = table.encode();
   newer[0] = 9;
   assert.throws(() => decode(newer), FormatError);
@@ -202,14 +202,14 @@ test("a roster round-trips with its members, removed IDs, activity and history",
   );
 });
 
-test("a malformed roster or membership change context is rejected", () => {
-  assertSafe((garbage) => new Roster().decode(garbage), makeRoster().encode());
+test("a malformed roster or membership change context is rejected", async () => {
+  await assertSafe((garbage) => new Roster().decode(garbage), makeRoster().encode());
   for (const other of ["null", "7", "{}", '{"format":1}', '{"format":2,"members":[]}'])
     assert.throws(() => new Roster().decode(text(other)), FormatError, other);
   const context = { members: [], by: "x", atMs: 1, origin: { member: 1, nonce: 2, serial: 3 } };
   assert.deepEqual(decodeChangeContext(encodeChangeContext(context)), context);
   assert.equal(decodeChangeContext(new Uint8Array(0)), null);
-  assertSafe(decodeChangeContext, encodeChangeContext(context));
+  await assertSafe(decodeChangeContext, encodeChangeContext(context));
 });
 
 function entry(index: number, data: Uint8Array): Entry {

@@ -6,7 +6,7 @@ import { EntryType, makeEntry } from "@quorate/raft";
 import { MemoryBackend } from "@quorate/store";
 import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
 import { text } from "@quorate/testkit/fixtures/member/tally";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type EnvelopeBody, encodeEnvelope } from "../src/replica/envelope.ts";
 import { Replica, StateMachineError } from "../src/replica/replica.ts";
 
@@ -58,8 +58,8 @@ function entryAt(index: number, one: EnvelopeBody | null): ReturnType<typeof mak
   return makeEntry(EntryType.normal, 1, index, data);
 }
 
-test("after any crash a replica matches its applied index, and continues as if it had not crashed", () => {
-  fc.assert(
+test("after any crash a replica matches its applied index, and continues as if it had not crashed", async () => {
+  await fc.assert(
     fc.property(steps, (plan) => {
       const log: (EnvelopeBody | null)[] = [];
       const backend = new MemoryBackend({ settling: "manual", isPersistent: true });

@@ -80,7 +80,7 @@ test("the minority side of a partition acknowledges nothing", async () => {
     ["majority"],
   );
   for (const [position, error] of errors.entries()) {
-    const value = `minority ${[lead, partner][position]?.name}`;
+    const value: string = `minority ${[lead, partner][position]?.name}`;
     if ((error as MemberError).definite) assert.ok(!texts.includes(value));
   }
 });

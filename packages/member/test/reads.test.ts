@@ -193,7 +193,7 @@ test("a leader that was paused while another served returns no old value, and st
     // Reads that it holds already, and those that it takes the moment it goes on, are the dangerous ones.
     const held = (["linearizable", "lease"] as const).map((consistency) => count(lead, consistency, 10_000));
     const other = await cluster.leader(lead);
-    for (; acknowledged < 20; ) {
+    for (; acknowledged < 20;) {
       await cluster.run(other.running.propose(text(`value ${acknowledged}`)));
       acknowledged++;
     }
@@ -224,7 +224,7 @@ test("a leader whose timers are late does not trust its lease for longer than re
     await cluster.advance(1000 + 3 * seed);
     cluster.cutOff(lead);
     const other = await cluster.leader(lead);
-    for (; acknowledged < 30; ) {
+    for (; acknowledged < 30;) {
       await cluster.run(other.running.propose(text(`value ${acknowledged}`)));
       acknowledged++;
     }

@@ -46,7 +46,7 @@ function quoteCharacter(character: string): string {
 /** Quotes character by character, and escapes each byte that starts no valid character. */
 function quoteBroken(bytes: Buffer): string {
   let out = "";
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = [1, 2, 3, 4].find(
       (size) => at + size <= bytes.length && isUtf8(bytes.subarray(at, at + size)),
     );

@@ -333,7 +333,7 @@ const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Quotes bytes. What is no valid UTF-8 is shown byte by byte as `\xNN`. */
 export function goQuote(bytes: Uint8Array): string {
   let quoted = '"';
-  for (let position = 0; position < bytes.length; ) {
+  for (let position = 0; position < bytes.length;) {
     const length = characterLength(bytes, position);
     if (length === 0) {
       quoted += `\\x${hex(bytes[position] as number, 2)}`;

@@ -77,7 +77,7 @@ function runUntil<T>(members: readonly Member[], find: () => T | undefined): T {
 
 /** Works until nobody has anything to do. */
 function settle(members: readonly Member[]): void {
-  for (let isWorking = true; isWorking; ) {
+  for (let isWorking = true; isWorking;) {
     isWorking = false;
     for (const member of members) {
       if (!member.node.hasReady()) continue;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   asV2,
   type ConfChange,
@@ -43,14 +43,14 @@ function plain<T extends { readonly context: Uint8Array }>(change: T) {
 }
 
 describe("membership changes in the log (Raft §6)", () => {
-  test("round-trip through the codec", () => {
-    fc.assert(
+  test("round-trip through the codec", async () => {
+    await fc.assert(
       fc.property(changeV1, (change) => {
         assert.deepEqual(plain(decodeConfChange(encodeConfChange(change))), plain(change));
       }),
       options,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(changeV2, (change) => {
         assert.deepEqual(plain(decodeConfChangeV2(encodeConfChangeV2(change))), plain(change));
       }),
@@ -58,9 +58,9 @@ describe("membership changes in the log (Raft §6)", () => {
     );
   });
 
-  test("arbitrary bytes decode to a change or a typed error", () => {
+  test("arbitrary bytes decode to a change or a typed error", async () => {
     for (const decode of [decodeConfChange, decodeConfChangeV2]) {
-      fc.assert(
+      await fc.assert(
         fc.property(bytes, (data) => {
           try {
             decode(data);
@@ -118,8 +118,8 @@ describe("membership changes in the log (Raft §6)", () => {
     assert.throws(() => decodeConfChangeV2(Uint8Array.of(0x08, 7)), RaftError);
   });
 
-  test("the legacy format is equivalent to the new format with one change", () => {
-    fc.assert(
+  test("the legacy format is equivalent to the new format with one change", async () => {
+    await fc.assert(
       fc.property(changeV1, (change) => {
         const { transition, changes, context } = asV2(change);
         assert.deepEqual(

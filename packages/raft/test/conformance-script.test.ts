@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseCommandLine, parseScript, rewriteScript } from "../conformance/script.ts";
 
 function lines(...parts: string[]): string {
@@ -147,9 +147,9 @@ describe("rewriting", () => {
     );
   });
 
-  test("stores any output so that it is read back", () => {
+  test("stores any output so that it is read back", async () => {
     const line = fc.constantFrom("", "  ", "a", "# b", "x y=1", "ok");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(line, { maxLength: 4 }), { minLength: 1, maxLength: 4 }), (outputs) => {
         const texts = outputs.map((output) => (output.length === 0 ? "" : `${output.join("\n")}\n`));
         const empty = parseScript(texts.map((_, number) => lines(`command ${number}`, "----", "")).join(""));

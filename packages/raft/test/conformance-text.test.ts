@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diffLines, renderDiff } from "../conformance/report.ts";
 import { goQuote, parseChanges, renderChanges, renderProtoText } from "../conformance/text.ts";
 import { ConfChangeTransition, ConfChangeType, noData } from "../src/index.ts";
@@ -85,9 +85,9 @@ describe("diffs", () => {
     );
   });
 
-  test("contain both texts, and show no change for equal ones", () => {
+  test("contain both texts, and show no change for equal ones", async () => {
     const text = fc.array(fc.constantFrom("a", "b", "c"), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (expected, actual) => {
         const diff = diffLines(expected, actual);
         const side = (sign: "-" | "+"): string[] =>

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { varintBytes } from "../src/entry.ts";
 import { entriesBytes, entryBytes, limitBytes, makeEntry, payloadBytes } from "../src/index.ts";
 
@@ -21,11 +21,11 @@ describe("sizes of entries", () => {
     assert.equal(entryBytes(makeEntry(2, 300, 20_000, new Uint8Array(200))), 2 + 3 + 4 + 3 + 200);
   });
 
-  test("limitBytes is the longest prefix that fits, and at least one entry", () => {
+  test("limitBytes is the longest prefix that fits, and at least one entry", async () => {
     const list = fc
       .array(fc.nat(40), { maxLength: 12 })
       .map((sizes) => sizes.map((size, position) => makeEntry(0, 1, position + 1, new Uint8Array(size))));
-    fc.assert(
+    await fc.assert(
       fc.property(list, fc.nat(400), (entries, maxBytes) => {
         const kept = limitBytes(entries, maxBytes);
         assert.deepEqual(kept, entries.slice(0, kept.length));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Inflights } from "../src/progress.ts";
 
 describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
@@ -36,7 +36,7 @@ describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
     assert.equal(window.count, 0);
   });
 
-  test("matches a plain array as the ring buffer wraps and grows", () => {
+  test("matches a plain array as the ring buffer wraps and grows", async () => {
     const step = fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 3 }), bytes: fc.nat(50) }),
       fc.record({ free: fc.nat(40) }),
@@ -64,7 +64,7 @@ describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
         assert.equal(window.isFull(), plain.length >= countMax || (bytesMax > 0 && total >= bytesMax));
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 70 }), fc.nat(300), run),
       { seed: 20260807, numRuns: 300 },
     );

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   applySimple,
   type ConfChangeSingle,
@@ -69,15 +69,15 @@ function runBoth(steps: readonly Step[], visit: (before: Membership, after: Memb
 }
 
 describe("membership changes against a reference model (Raft §6, thesis §4)", () => {
-  test("the same changes are allowed, and lead to the same configuration", () => {
-    fc.assert(
+  test("the same changes are allowed, and lead to the same configuration", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => runBoth(steps, () => undefined)),
       options,
     );
   });
 
-  test("§4.1, C3: every quorum before a change overlaps every quorum after it", () => {
-    fc.assert(
+  test("§4.1, C3: every quorum before a change overlaps every quorum after it", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 8 }), (steps) => {
         runBoth(steps, ({ config: before }, { config: after }) => {
           if (before.voters.length === 0) return;
@@ -98,8 +98,8 @@ describe("membership changes against a reference model (Raft §6, thesis §4)", 
     );
   });
 
-  test("a configuration round-trips through a snapshot", () => {
-    fc.assert(
+  test("a configuration round-trips through a snapshot", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         runBoth(steps, (_before, { config, progress }) => {
           const restored = restoreMembership(config, context);
@@ -114,8 +114,8 @@ describe("membership changes against a reference model (Raft §6, thesis §4)", 
     );
   });
 
-  test("the input membership is never mutated", () => {
-    fc.assert(
+  test("the input membership is never mutated", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         runBoth(steps, (before, after) => {
           const kept = structuredClone(before.config);

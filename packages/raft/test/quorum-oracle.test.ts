@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   jointCommitted,
   jointVote,
@@ -22,8 +22,8 @@ function byId<T>(record: Record<string, T>): Map<number, T> {
 }
 
 describe("quorums against a reference model (Raft §5.2, §6)", () => {
-  test("majority: the commit index matches the model", () => {
-    fc.assert(
+  test("majority: the commit index matches the model", async () => {
+    await fc.assert(
       fc.property(ids, acks, (voters, record) => {
         const acked = byId(record);
         const view = { ackedIndex: (id: number) => acked.get(id) ?? 0 };
@@ -33,8 +33,8 @@ describe("quorums against a reference model (Raft §5.2, §6)", () => {
     );
   });
 
-  test("joint: commit index is the lower of both halves'", () => {
-    fc.assert(
+  test("joint: commit index is the lower of both halves'", async () => {
+    await fc.assert(
       fc.property(ids, ids, acks, (incoming, outgoing, record) => {
         const acked = byId(record);
         const view = { ackedIndex: (id: number) => acked.get(id) ?? 0 };
@@ -46,8 +46,8 @@ describe("quorums against a reference model (Raft §5.2, §6)", () => {
     );
   });
 
-  test("majority and joint: vote results match the model", () => {
-    fc.assert(
+  test("majority and joint: vote results match the model", async () => {
+    await fc.assert(
       fc.property(ids, ids, votes, (incoming, outgoing, record) => {
         const given = byId(record);
         assert.equal(names[majorityVote(incoming, given)], naiveVote(incoming, given));
@@ -63,8 +63,8 @@ describe("quorums against a reference model (Raft §5.2, §6)", () => {
       assert.ok(2 * (majoritySize(count) - 1) <= count, "and none is too large");
   });
 
-  test("one more acknowledgement never lowers the commit index", () => {
-    fc.assert(
+  test("one more acknowledgement never lowers the commit index", async () => {
+    await fc.assert(
       fc.property(ids, acks, fc.integer({ min: 1, max: 9 }), (voters, record, id) => {
         const acked = byId(record);
         const view = { ackedIndex: (member: number) => acked.get(member) ?? 0 };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, emptyConfState, makeEntry, noData, type RaftEvent } from "../src/index.ts";
 import { UnstableLog } from "../src/raft-log.ts";
 
@@ -122,7 +122,7 @@ describe("the unstable tail", () => {
     assert.deepEqual(causes, ["snapshot", "missing", "mismatch"]);
   });
 
-  test("matches a plain array for any order of appends, writes and acknowledgements", () => {
+  test("matches a plain array for any order of appends, writes and acknowledgements", async () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant("append" as const),
@@ -132,7 +132,7 @@ describe("the unstable tail", () => {
       fc.record({ kind: fc.constant("accept" as const) }),
       fc.record({ kind: fc.constant("stable" as const), at: fc.nat(12) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const unstable = new UnstableLog(1, null);
         const plain: number[] = []; // term of index k + 1

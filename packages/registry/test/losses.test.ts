@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Losses } from "../src/health/losses.ts";
 
 const limits = { windowMs: 60, share: 0.3 };
@@ -37,8 +37,8 @@ const step = fc.record({
   present: fc.integer({ min: 1, max: 12 }),
 });
 
-test("a service's excess losses count each instance once, and only within the time window", () => {
-  fc.assert(
+test("a service's excess losses count each instance once, and only within the time window", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const losses = new Losses(limits);
       const plain = new PlainLosses();

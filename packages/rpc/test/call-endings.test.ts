@@ -214,7 +214,7 @@ describe("backpressure", () => {
 /** Resolves when the bytes that a front holds do not change any more. */
 async function settled(front: RpcServer): Promise<void> {
   let last = -1;
-  for (let same = 0; same < 50; ) {
+  for (let same = 0; same < 50;) {
     await new Promise((resolve) => setImmediate(resolve));
     same = front.bufferedRequestBytes === last && last > 0 ? same + 1 : 0;
     last = front.bufferedRequestBytes;

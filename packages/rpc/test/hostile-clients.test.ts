@@ -17,7 +17,7 @@ import {
 } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import { closeLater, type Fixture, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { toyRouter } from "@quorate/testkit/fixtures/rpc/toy-router";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { PingGuard } from "../src/listen/http2-connection.ts";
 
 const { range, rangeStream } = kvService.methods;
@@ -91,7 +91,7 @@ describe("hostile bytes", () => {
       fc.uint8Array({ maxLength: 20 }).map((bytes) => frame(FrameType.data, 0, 1, frameOf(bytes))),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(pieces, { maxLength: 8 }), async (all) => {
+      fc.property(fc.array(pieces, { maxLength: 8 }), async (all) => {
         const raw = fixture.raw();
         raw.write(...all);
         raw.socket.end();

@@ -9,7 +9,7 @@ import {
   settingsAck,
 } from "@quorate/testkit/fixtures/rpc/http2-fixture";
 import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { framePayloadBytesMax } from "../src/http2/frame.ts";
 import { FrameReader, type FrameSink } from "../src/http2/frame-reader.ts";
 
@@ -66,9 +66,9 @@ describe("frames", () => {
     assert.deepEqual(readIn(Array.from(script, (byte) => Uint8Array.of(byte))), whole);
   });
 
-  test("are parsed identically for any fragmentation", () => {
+  test("are parsed identically for any fragmentation", async () => {
     const cuts = fc.array(fc.nat({ max: script.length }), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, (places) => {
         const sorted = [0, ...places.toSorted((one, other) => one - other), script.length];
         const pieces = sorted.slice(1).map((end, position) => script.subarray(sorted[position], end));

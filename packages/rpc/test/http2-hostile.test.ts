@@ -9,7 +9,7 @@ import {
   setting,
 } from "@quorate/testkit/fixtures/rpc/http2-fixture";
 import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const none = new Uint8Array(0);
 const calm = "goaway 11";
@@ -235,33 +235,28 @@ describe("fuzz", () => {
   test("random valid and invalid frames cause no exception and leak no stream", async () => {
     let served = 0;
     await fc.assert(
-      fc.asyncProperty(
-        script,
-        fc.integer({ min: 1, max: 500 }),
-        fc.boolean(),
-        async (steps, piece, resumes) => {
-          const fixture = Http2Fixture.greeted({ streamsPerConnectionMax: 4 });
-          let lastId = 1;
-          fixture.write(headers(1, requestBlock("/wait")));
-          const frames = steps.map(({ begins, make }) => {
-            const made = make(lastId);
-            if (begins) lastId += 2;
-            return made;
-          });
-          const all = Buffer.concat(frames);
-          for (let at = 0; at < all.length; at += piece) fixture.write(all.subarray(at, at + piece));
-          // Not by a ping: the last frame may be one that has not come to its end.
-          await new Promise((resolve) => setImmediate(resolve));
-          if (resumes) for (const { stream } of fixture.service.served) stream.resume();
-          await new Promise((resolve) => setImmediate(resolve));
-          fixture.client.end();
-          await fixture.ended;
-          served += fixture.service.served.length;
-          assert.equal(fixture.service.open, 0);
-          assert.equal(fixture.session.openStreams, 0);
-          for (const { stream } of fixture.service.served) assert.equal(stream.bufferedBytes, 0);
-        },
-      ),
+      fc.property(script, fc.integer({ min: 1, max: 500 }), fc.boolean(), async (steps, piece, resumes) => {
+        const fixture = Http2Fixture.greeted({ streamsPerConnectionMax: 4 });
+        let lastId = 1;
+        fixture.write(headers(1, requestBlock("/wait")));
+        const frames = steps.map(({ begins, make }) => {
+          const made = make(lastId);
+          if (begins) lastId += 2;
+          return made;
+        });
+        const all = Buffer.concat(frames);
+        for (let at = 0; at < all.length; at += piece) fixture.write(all.subarray(at, at + piece));
+        // Not by a ping: the last frame may be one that has not come to its end.
+        await new Promise((resolve) => setImmediate(resolve));
+        if (resumes) for (const { stream } of fixture.service.served) stream.resume();
+        await new Promise((resolve) => setImmediate(resolve));
+        fixture.client.end();
+        await fixture.ended;
+        served += fixture.service.served.length;
+        assert.equal(fixture.service.open, 0);
+        assert.equal(fixture.session.openStreams, 0);
+        for (const { stream } of fixture.service.served) assert.equal(stream.bufferedBytes, 0);
+      }),
       { numRuns: 500 },
     );
     assert.ok(served > 2000, `only ${served} streams were begun`);

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { describe, test } from "node:test";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { limitsDefault, TestService, usual } from "@quorate/testkit/fixtures/rpc/http2-fixture";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BufferPool } from "../src/http2/frame-writer.ts";
 import { HpackDecoder } from "../src/http2/hpack-decoder.ts";
 import { encodeBlock, type Field, HpackEncoder } from "../src/http2/hpack-encoder.ts";
@@ -168,9 +168,9 @@ describe("the Huffman code", () => {
   });
 });
 
-test("arbitrary bytes decode to fields or a compression error, and the table stays within its limit", () => {
+test("arbitrary bytes decode to fields or a compression error, and the table stays within its limit", async () => {
   const bytes = fc.uint8Array({ maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes, { maxLength: 20 }), (blocks) => {
       const decoder = new HpackDecoder(1000);
       for (const block of blocks) {
@@ -188,10 +188,10 @@ test("arbitrary bytes decode to fields or a compression error, and the table sta
   );
 });
 
-test("encoded header blocks round-trip, including precomputed blocks in any order", () => {
+test("encoded header blocks round-trip, including precomputed blocks in any order", async () => {
   const head = [":status: 200", "content-type: application/grpc"];
   const tail = ["grpc-status: 0"];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom("usual-head", "usual-tail", "small table", "literal")), (steps) => {
       const encoder = new HpackEncoder(usual);
       const decoder = new HpackDecoder(1000);
@@ -237,8 +237,8 @@ test("header fields round-trip with nghttp2 over one connection", async () => {
   const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   try {
     // Some names and values come again, so that the table is used; some are large, so that it overflows.
-    const pool = fc.sample(fc.tuple(nameOf, valueOf), { numRuns: 40, seed: 7 });
-    const runs = fc.sample(
+    const pool = await fc.sample(fc.tuple(nameOf, valueOf), { numRuns: 40, seed: 7 });
+    const runs = await fc.sample(
       fc.array(fc.oneof(fc.constantFrom(...pool), fc.tuple(nameOf, valueOf)), { maxLength: 12 }),
       { numRuns: 150, seed: 8 },
     );

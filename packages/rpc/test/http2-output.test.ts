@@ -18,7 +18,7 @@ import {
 } from "@quorate/testkit/fixtures/rpc/http2-fixture";
 import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BufferPool, FrameWriter } from "../src/http2/frame-writer.ts";
 import { HpackEncoder } from "../src/http2/hpack-encoder.ts";
 import { PieceQueue } from "../src/http2/http2-stream.ts";
@@ -26,7 +26,7 @@ import { PieceQueue } from "../src/http2/http2-stream.ts";
 const { range } = kvService.methods;
 
 describe("a writer", () => {
-  test("leaves the end of a buffer unused where a header does not fit", () => {
+  test("leaves the end of a buffer unused where a header does not fit", async () => {
     for (const size of [1, 10, 24, 25]) {
       const socket = new PassThrough({ highWaterMark: 1 << 30 });
       const writer = new FrameWriter(socket, new BufferPool());
@@ -34,14 +34,14 @@ describe("a writer", () => {
       for (let count = 0; count < 10_000; count++) writer.data(1, bytes, 0, size, false);
       writer.flush();
       const expected = Buffer.concat(Array.from({ length: 10_000 }, () => data(1, bytes)));
-      assert.ok((socket.read() as Buffer).equals(expected), `${size} bytes`);
+      assert.ok((await buffer(socket.end())).equals(expected), `${size} bytes`);
     }
   });
 
-  test("writes frames of any length intact across many buffers", () => {
+  test("writes frames of any length intact across many buffers", async () => {
     const lengths = fc.array(fc.oneof(fc.nat({ max: 40 }), fc.nat({ max: 16_384 })), { maxLength: 60 });
-    fc.assert(
-      fc.property(lengths, fc.integer({ min: 1, max: 20 }), (sizes, perFlush) => {
+    await fc.assert(
+      fc.property(lengths, fc.integer({ min: 1, max: 20 }), async (sizes, perFlush) => {
         const socket = new PassThrough({ highWaterMark: 1 << 30 });
         const writer = new FrameWriter(socket, new BufferPool());
         const expected: Buffer[] = [];
@@ -53,25 +53,25 @@ describe("a writer", () => {
         }
         writer.flush();
         assert.equal(writer.gatheredBytes, 0);
-        const written = (socket.read() as Buffer | null) ?? Buffer.alloc(0);
+        const written = await buffer(socket.end());
         assert.ok(written.equals(Buffer.concat(expected)));
       }),
     );
   });
 });
 
-test("a queue returns its chunks in order, and releases those that were consumed", () => {
+test("a queue returns its chunks in order, and releases those that were consumed", async () => {
   const steps = fc.array(fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: -30, max: -1 })), {
     maxLength: 400,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (sizes) => {
       const queue = new PieceQueue();
       let next = 0;
       let expected = 0;
       for (const size of sizes) {
         if (size > 0) queue.push(Uint8Array.from({ length: size }, () => next++ & 255));
-        for (let left = -size; left > 0 && queue.bytes > 0; ) {
+        for (let left = -size; left > 0 && queue.bytes > 0;) {
           const { first, firstAt } = queue;
           const count = Math.min(left, first.length - firstAt);
           assert.ok(count > 0);

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { deflateSync, gzipSync } from "node:zlib";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseTimeout } from "../src/calls/accept-call.ts";
 import { BytePieces } from "../src/calls/byte-pieces.ts";
 import { decompressorOf } from "../src/calls/compression.ts";
@@ -58,9 +58,9 @@ describe("gRPC message framing", () => {
     }
   });
 
-  test("reassembles random messages from random chunks", () => {
+  test("reassembles random messages from random chunks", async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 9000 }), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.nat(60_000), { maxLength: 60 }), (all, places) => {
         const bytes = Buffer.concat(all.map((message) => frameOf(message)));
         const { account, got } = collect(
@@ -214,8 +214,8 @@ describe("JSON stream splitting", () => {
     { maxLength: 5 },
   );
 
-  test("reassembles random objects from random chunks", () => {
-    fc.assert(
+  test("reassembles random objects from random chunks", async () => {
+    await fc.assert(
       fc.property(
         json,
         fc.constantFrom("", "\n", " \r\n\t"),
@@ -267,8 +267,8 @@ describe("header values and protocol detection", () => {
       assert.equal(parseTimeout(text), null, text);
   });
 
-  test("status messages round-trip through percent-encoding", () => {
-    fc.assert(
+  test("status messages round-trip through percent-encoding", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         const encoded = encodeStatusMessage(text);
         assert.match(encoded, /^[\x20-\x7e]*$/);

@@ -2,7 +2,7 @@
  * Stops a server's components in reverse start order, after a failed start or at shutdown.
  */
 
-/** A stack of steps. `AsyncDisposableStack` does the same from Node 24 on. */
+/** A stack of steps. `AsyncDisposableStack` would hide the messages of several failures behind a `SuppressedError`. */
 export class Teardown {
   private readonly steps: (() => unknown)[] = [];
 

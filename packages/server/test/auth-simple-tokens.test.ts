@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   digestOf,
   nameOf,
@@ -60,7 +60,7 @@ describe("simple tokens", () => {
     assert.equal(tokens.find(parsed(lettersOf(1), 1)), null);
   });
 
-  it("expire as in a simple reference model", () => {
+  it("expire as in a simple reference model", async () => {
     type Listed = {
       readonly token: { readonly letters: string; readonly index: number };
       readonly user: string;
@@ -73,7 +73,7 @@ describe("simple tokens", () => {
       fc.record({ kind: fc.constant("end" as const), user: fc.constantFrom("u", "v") }),
       fc.record({ kind: fc.constant("clear" as const) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         let nowMs = 0;
         let listed: Listed[] = [];

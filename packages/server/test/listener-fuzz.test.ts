@@ -285,7 +285,10 @@ fuzz("websocket", { cases: 150 }, () =>
 const lastRequests = {
   "nothing else": "",
   CONNECT: "CONNECT /v3/watch HTTP/1.1\r\nhost: localhost\r\n\r\n",
-  "an upgrade": "GET /version HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: h2c\r\n\r\n",
+  "a declined upgrade":
+    "GET /version HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: h2c\r\n\r\n",
+  "an upgrade":
+    "GET /v3/watch HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n",
 };
 
 for (const [name, last] of Object.entries(lastRequests)) {

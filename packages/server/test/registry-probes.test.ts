@@ -273,6 +273,14 @@ describe("probes of an unresponsive instance", () => {
     }
   });
 
+  test("a response that does not wait for the request counts", async () => {
+    const port = await listen(
+      createTcpServer((socket) => socket.resume().end("HTTP/1.1 200 OK\r\n\r\nsynced")),
+    );
+    const { status, output } = await look(http(`http://127.0.0.1:${port}/`));
+    assert.equal(status, "passing", output);
+  });
+
   test("a response in another protocol is critical, but does not count as unresponsive", async () => {
     const port = await listen(createTcpServer((socket) => socket.end("220 mail.example.org ESMTP\r\n")));
     for (const probe of [http(`http://127.0.0.1:${port}/`), grpc(port), ping(port)]) {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type EventBody, MessageType, makeMessage, Role, VoteRefusal } from "@quorate/raft";
 import { encodeCommand, putRequest, rangeRequest } from "@quorate/store";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allCheckers, checkerGroups, checkerTitles } from "../src/invariants/all-checkers.ts";
 import type { Seen } from "../src/observe/observation.ts";
 import { bytes, change, entry, hard, Stage, snapshot, voters } from "./check-stage.ts";
@@ -192,8 +192,8 @@ const played = fc.array(fc.tuple(node, fc.oneof(raftSeen, messageSeen, logSeen, 
   maxLength: 60,
 });
 
-test("no checker throws or mutates its input, for any observations in any order", () => {
-  fc.assert(
+test("no checker throws or mutates its input, for any observations in any order", async () => {
+  await fc.assert(
     fc.property(fc.nat(allCheckers.length - 1), played, (which, steps) => {
       const make = allCheckers[which] ?? makeNothing;
       const stage = new Stage(make);

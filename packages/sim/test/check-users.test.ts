@@ -21,7 +21,7 @@ import {
 } from "@quorate/store";
 import type { UsersQuery } from "@quorate/testkit/models";
 import { PermissionModel, spanOf } from "@quorate/testkit/models";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { makeAuthStateChecker, makePermissionChecker } from "../src/invariants/permissions.ts";
 import type { ReadKind } from "../src/observe/observation.ts";
 import { bytes, entry, hard, Stage } from "./check-stage.ts";
@@ -305,8 +305,8 @@ const text = fc.constantFrom("a", "b", "c", "a\0", "d");
 const rangeEnd = fc.constantFrom("", "", "b", "c", "d", "\0", "a\0");
 const given = fc.tuple(text, rangeEnd, fc.nat(2)).map(([key, end, type]) => permission(key, end, type));
 
-test("the permission model and the store agree on which ranges are covered", () => {
-  fc.assert(
+test("the permission model and the store agree on which ranges are covered", async () => {
+  await fc.assert(
     fc.property(
       fc.array(given, { maxLength: 6 }),
       fc.array(fc.tuple(text, rangeEnd)),

@@ -3,7 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { describe, test } from "node:test";
 import { outsideData } from "@quorate/testkit/fixtures/outside-data";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   checkHistory,
   HistoryFormatError,
@@ -68,7 +68,7 @@ describe("linearizability of one register", () => {
     assert.equal(checkHistory(registerModel, history, { stepsMax: 1 }).verdict, "unknown");
   });
 
-  test("the verdict matches a brute-force search of all orders", () => {
+  test("the verdict matches a brute-force search of all orders", async () => {
     const operation = fc.record({
       start: fc.nat(6),
       length: fc.nat(4),
@@ -76,7 +76,7 @@ describe("linearizability of one register", () => {
       value: fc.integer({ min: 0, max: 2 }),
       isLost: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 6 }), (specs) => {
         const history = specs.map(({ start, length, isWrite, value, isLost }, client): RegisterOperation => {
           if (!isWrite) return read(client, start, start + length, value === 2 ? null : value);

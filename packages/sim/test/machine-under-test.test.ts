@@ -47,7 +47,7 @@ class Adder implements StateMachine<Sums> {
   }
 
   apply(commands: readonly Command[]): readonly Sums[] {
-    const { added = (amount) => amount, answered = (sums) => sums } = this.mistakes;
+    const { added = (amount: number) => amount, answered = (sums: Sums) => sums } = this.mistakes;
     return commands.map(({ data }, position) => {
       const { add } = JSON.parse(decoder.decode(data)) as { readonly add: number };
       const { sum, count } = this.sums;
@@ -57,7 +57,7 @@ class Adder implements StateMachine<Sums> {
   }
 
   snapshot(): Uint8Array {
-    const { kept = (sums) => sums } = this.mistakes;
+    const { kept = (sums: Sums) => sums } = this.mistakes;
     return encoder.encode(JSON.stringify(kept(this.sums)));
   }
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { runPlan } from "../src/campaign/campaign.ts";
 import { reduceList, shrinkPlan } from "../src/campaign/shrink-plan.ts";
 import type { MakeChecker } from "../src/invariants/checker.ts";
@@ -104,9 +104,9 @@ test("shrinking leaves a passing plan unchanged", async () => {
 
 test("shrinking reduces a list to exactly the needed items, in order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer({ min: 0, max: 40 }),
-      fc.infiniteStream(fc.boolean()),
+      fc.iterator(fc.boolean(), { minLength: 40 }),
       async (length, coins) => {
         const all = Array.from({ length }, (_, position) => position);
         const needed = all.filter(() => coins.next().value === true);

@@ -11,7 +11,7 @@ const exact = { ...perMinute, batchSize: 1 };
 /** The number of permits that limiters allow in turn, until all of them reject. */
 async function useUp(...limiters: RateLimiter[]): Promise<number> {
   let allowed = 0;
-  for (let before = -1; allowed > before; ) {
+  for (let before = -1; allowed > before;) {
     before = allowed;
     for (const limiter of limiters) if ((await limiter.consume()).isAllowed) allowed++;
   }

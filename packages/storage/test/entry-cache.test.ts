@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Entry, EntryType, makeEntry } from "@quorate/raft";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { EntryCache } from "../src/log/entry-cache.ts";
 
 /** Nothing, a little, enough to fill blocks, and too much for one. */
@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(fc.constantFrom("drop first", "drop last"), fc.nat(12)) },
 );
 
-test("entry cache: keeps the newest entries within its limits, and returned entries survive memory reuse", () => {
+test("entry cache: keeps the newest entries within its limits, and returned entries survive memory reuse", async () => {
   const holds = (steps: [string, number][], bytesMax: number, entriesMax: number): void => {
     const cache = new EntryCache(bytesMax, entriesMax);
     const given: [Entry | null, Entry][] = [];
@@ -43,5 +43,5 @@ test("entry cache: keeps the newest entries within its limits, and returned entr
   };
   const steps = fc.array(step, { maxLength: 300, size: "max" });
   const bounds = [fc.constantFrom(0, 600_000, 1e9), fc.constantFrom(1, 40, 100)] as const;
-  fc.assert(fc.property(steps, ...bounds, holds), { numRuns: 60, seed: 1 });
+  await fc.assert(fc.property(steps, ...bounds, holds), { numRuns: 60, seed: 1 });
 });

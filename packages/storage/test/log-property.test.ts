@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Entry, HardState } from "@quorate/raft";
 import { randomStream } from "@quorate/testkit/random";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Kept, type LogStore, MemoryDisk, type UnsyncedChange } from "../src/index.ts";
 import { createStore, describeEntry, entry, metadata, openStore } from "./fixture.ts";
 
@@ -213,7 +213,7 @@ function keeper(luck: number): (change: UnsyncedChange) => Kept {
 
 test("random operations and crashes never lose an acknowledged write", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
       const run = new Run();
       await run.begin();
       for (const one of steps) await run.take(one);

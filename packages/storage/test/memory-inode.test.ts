@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Kept, MemoryInode } from "../src/disk/memory-inode.ts";
 
 type Change = { readonly position: number; readonly bytes: readonly number[] } | { readonly size: number };
@@ -112,8 +112,8 @@ function lookAt(inode: MemoryInode): readonly Buffer[] {
   });
 }
 
-test("a file's cached and durable contents match a model across writes, syncs, failures and crashes", () => {
-  fc.assert(
+test("a file's cached and durable contents match a model across writes, syncs, failures and crashes", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const model = new Model();
       let inode = new MemoryInode("/d/a");

@@ -108,7 +108,7 @@ export class StoreMaintenance {
   private async compactAll(): Promise<void> {
     const { store } = this;
     try {
-      for (let [bytes, records] = [0, 0]; ; ) {
+      for (let [bytes, records] = [0, 0]; ;) {
         // Pause first, because this may have been called inside apply.
         await pause(this.clock, compactEveryMs);
         this.checkRunning();

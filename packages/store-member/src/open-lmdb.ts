@@ -111,7 +111,7 @@ async function checkPages(disk: HostDisk, path: string, use: LmdbUse): Promise<v
   }
   try {
     const check = checkLmdbPages(await file.size(), use);
-    for (let step = check.next(); step.done !== true; ) {
+    for (let step = check.next(); step.done !== true;) {
       const { length, room } = step.value;
       const bytes = room?.subarray(0, length) ?? new Uint8Array(length);
       // Through the map, an unreadable sector would be a SIGBUS.

@@ -36,7 +36,7 @@ export function repairableState(
       try {
         const store = new Store({ backend, valueKeys: encryption?.keys ?? noKeys });
         // The repair drops the entries that this state covers, which may be the last good copy of a record.
-        for (const scan = store.scrub(); scan.next().done !== true; ) await nextIteration(host.clock);
+        for (const scan = store.scrub(); scan.next().done !== true;) await nextIteration(host.clock);
         return placeOfState(store);
       } finally {
         await backend.close();

@@ -82,7 +82,7 @@ class StoreReconstructor implements StateReconstructor {
 
   private async rebuild(target: OpenBackend, help: ReconstructionHelp): Promise<boolean> {
     const steps = this.rebuilder.rebuild(target, help.peers.length);
-    for (let reply: Uint8Array | null = null; !help.signal.aborted && !this.isClosed; ) {
+    for (let reply: Uint8Array | null = null; !help.signal.aborted && !this.isClosed;) {
       const step = steps.next(reply);
       if (step.done === true) return step.value.ok;
       const peer = step.value && help.peers[step.value.peer];

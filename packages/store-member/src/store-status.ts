@@ -34,13 +34,7 @@ export type StoreStatus = {
 
 /** The kinds of work that a store member measures: applied commands and its other operations. */
 export type MeasuredWork =
-  | Command["kind"]
-  | "range"
-  | "read-txn"
-  | "hash"
-  | "defragment"
-  | "snapshot"
-  | "clean-up";
+  Command["kind"] | "range" | "read-txn" | "hash" | "defragment" | "snapshot" | "clean-up";
 
 /**
  * Receives the duration of an operation in milliseconds, and whether it succeeded. It is called often, and during

@@ -17,7 +17,7 @@ import {
 import { command, range } from "@quorate/testkit/fixtures/store/arbitrary";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import { bytesOf } from "@quorate/testkit/text";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encryptPut, encryptTxn, finishTxn } from "../src/encryption/encrypted-commands.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";
 
@@ -59,7 +59,7 @@ class Pair {
   sweep(): void {
     const { sealed: store, keys } = this;
     const id = activeKey(store.encryption as NonNullable<Store["encryption"]>).id;
-    for (let from: Uint8Array | null = null; ; ) {
+    for (let from: Uint8Array | null = null; ;) {
       const { versions, next } = store.findUnswept(from, 600);
       const values = versions.map(({ key, modRevision, value }) => ({
         ...{ key, modRevision },
@@ -89,8 +89,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant("rotate" as const) },
 );
 
-test("random operations give the same results on encrypted and plain values", () => {
-  fc.assert(
+test("random operations give the same results on encrypted and plain values", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 40 }), (steps) => {
       const pair = new Pair();
       const ids = ["k1", "k2", "k3"];

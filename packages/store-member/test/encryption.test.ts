@@ -114,7 +114,7 @@ test("one of many concurrent compare-and-swaps of an encrypted value wins each t
   const key = bytesOf("secrets/count");
   let wins = 0;
   const count = async (storeMember: StoreMember): Promise<void> => {
-    for (let done = 0; done < 5; ) {
+    for (let done = 0; done < 5;) {
       const read = await storeMember.range(rangeRequest({ key }), "linearizable");
       assert.ok(read.ok);
       const before = Number(textOf((read.response.kvs[0] as { value: Uint8Array }).value));

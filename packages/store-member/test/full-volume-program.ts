@@ -62,7 +62,7 @@ async function fillWithLongKeys(member: StoreMember, lease: bigint): Promise<voi
   for (const number of range(0, 20)) await member.execute(putRequest({ key: keyOf(number), lease }));
   const put = (number: number): Promise<Outcome> =>
     member.execute(putRequest({ key: longKeyOf(number), lease }));
-  for (let lo = 0; (await Promise.all(range(lo, lo + 100).map(put))).every(({ ok }) => ok); ) lo += 100;
+  for (let lo = 0; (await Promise.all(range(lo, lo + 100).map(put))).every(({ ok }) => ok);) lo += 100;
 }
 
 function enlargeVolume(): void {
@@ -160,7 +160,7 @@ const cases: Record<string, () => Promise<void>> = {
       const key = createHash("sha512").update(`${number}`).digest();
       return member.execute(putRequest({ key, value: key.subarray(0, 20) }));
     };
-    for (let lo = 0; (await Promise.all(range(lo, lo + 500).map(put))).every(({ ok }) => ok); ) lo += 500;
+    for (let lo = 0; (await Promise.all(range(lo, lo + 500).map(put))).every(({ ok }) => ok);) lo += 500;
     const remove = (from: number, to: number): Promise<Outcome> =>
       member.execute(deleteRangeRequest({ key: Uint8Array.of(from), rangeEnd: Uint8Array.of(to % 256) }));
     assert.deepEqual(await remove(0, 256), { ok: false, code: "no-space" });

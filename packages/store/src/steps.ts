@@ -112,7 +112,7 @@ export type DigestJob<R> = {
 /** A job that does one thing after the other: `next` returns what it cost, in versions, or 0 when there is none left. */
 export function jobOf<R>(next: () => number, result: () => R, close: () => void): DigestJob<R> {
   const step = (versionsMax: number): boolean => {
-    for (let spent = 0; spent < versionsMax; ) {
+    for (let spent = 0; spent < versionsMax;) {
       const cost = next();
       if (cost === 0) return true;
       spent += cost;

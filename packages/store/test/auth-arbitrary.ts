@@ -2,7 +2,7 @@
 
 import { command as keyCommand, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type AuthCommand,
   type Command,

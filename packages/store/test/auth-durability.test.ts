@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import { earlierFormat } from "@quorate/testkit/fixtures/store/stored-state";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeAttributed, decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";
 import { type Principal, putRequest, systemPrincipal } from "../src/commands/request.ts";
@@ -21,8 +21,8 @@ import { openLmdb } from "./temp-folder.ts";
 
 const root = user("root");
 
-test("commands round-trip with their callers, and decoders tolerate arbitrary input", () => {
-  fc.assert(
+test("commands round-trip with their callers, and decoders tolerate arbitrary input", async () => {
+  await fc.assert(
     fc.property(
       anyCommand,
       asker,

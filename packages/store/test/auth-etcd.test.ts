@@ -6,7 +6,7 @@ import { etcdIsAbsent, startEtcd } from "@quorate/testkit/fixtures/etcd";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { AuthRejectionCode, RejectionCode } from "../src/commands/outcome.ts";
 import {
   type AuthCommand,
@@ -99,7 +99,8 @@ test("auth responses match etcd's", {
   try {
     const pair = new Pair(etcd);
     for (const command of beginning()) await pair.ask(command, null);
-    for (const [one, who] of fc.sample(fc.tuple(request, asker), property(700))) await pair.ask(one, who);
+    for (const [one, who] of await fc.sample(fc.tuple(request, asker), property(700)))
+      await pair.ask(one, who);
     // All kinds of answers came, or this says little.
     const never = Object.keys(texts).filter((code) => !pair.seen.has(code as RejectionCode));
     assert.deepEqual(never, []);

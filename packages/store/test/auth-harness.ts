@@ -11,7 +11,7 @@ import {
   spanOf,
 } from "@quorate/testkit/models";
 import { textOf } from "@quorate/testkit/text";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Access } from "../src/auth/authorizer.ts";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";

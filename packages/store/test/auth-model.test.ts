@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { AuthHarness, type AuthStep, authStep } from "./auth-harness.ts";
 import { openLmdb } from "./temp-folder.ts";
@@ -24,9 +24,9 @@ function prepare(harness: AuthHarness): void {
 
 const steps = fc.array(authStep, { minLength: 10, maxLength: 70 });
 
-test("permissions match the reference model through flushes, crashes and snapshots (memory)", () => {
+test("permissions match the reference model through flushes, crashes and snapshots (memory)", async () => {
   const tally = { refused: 0, allowed: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.boolean(), (actions, isPrepared) => {
       const backend = new MemoryBackend({ settling: "manual" });
       const harness = new AuthHarness(backend);
@@ -69,5 +69,5 @@ test("permissions match the reference model on LMDB", async () => {
       await close();
     }
   };
-  await fc.assert(fc.asyncProperty(steps, run), property(15));
+  await fc.assert(fc.property(steps, run), property(15));
 });

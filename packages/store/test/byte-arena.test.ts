@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/foundation/bytes";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteArena } from "../src/backend/byte-arena.ts";
 
 /** Around the lengths at which strings leave the heap, and chunks end. */
@@ -15,7 +15,7 @@ const string = fc
   .tuple(length, fc.nat(3))
   .map(([bytes, from]) => new Uint8Array(from + bytes).map((_, at) => at).subarray(from));
 
-test("byte arena: returns the stored bytes and compares them in byte order", () => {
+test("byte arena: returns the stored bytes and compares them in byte order", async () => {
   const holds = (strings: Uint8Array[], other: Uint8Array): void => {
     const arena = new ByteArena();
     const places = strings.map((given) => ({ given, kept: arena.keep(given), lent: arena.borrow(given) }));
@@ -27,5 +27,5 @@ test("byte arena: returns the stored bytes and compares them in byte order", () 
       assert.equal(arena.compare(kept, other), compareBytes(given, other));
     }
   };
-  fc.assert(fc.property(fc.array(string, { maxLength: 20 }), string, holds), property(60));
+  await fc.assert(fc.property(fc.array(string, { maxLength: 20 }), string, holds), property(60));
 });

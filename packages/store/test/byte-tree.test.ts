@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/foundation/bytes";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteTree } from "../src/backend/byte-tree.ts";
 
 type Model = Map<string, [Uint8Array, number]>;
@@ -48,8 +48,8 @@ const step = fc.oneof(
 
 const numbered = (at: number): Uint8Array => Uint8Array.of(at >> 8, at & 255);
 
-test("byte tree: behaves like a sorted array, and clones are unaffected by later changes", () => {
-  fc.assert(
+test("byte tree: behaves like a sorted array, and clones are unaffected by later changes", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60 }),
       fc.array(fc.tuple(key, fc.option(key, { nil: null }), fc.boolean()), { maxLength: 10 }),

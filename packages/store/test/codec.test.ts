@@ -4,7 +4,7 @@ import { putBefore } from "@quorate/foundation/bytes";
 import { command } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { writeChecksum } from "../src/backend/checked-records.ts";
 import { decodeCommand, encodeCommand, encodeInSteps } from "../src/commands/command-codec.ts";
 import { putRequest, type TxnRequest } from "../src/commands/request.ts";
@@ -13,8 +13,8 @@ import { StoreError } from "../src/store-error.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { Driver } from "./driver.ts";
 
-test("a command round-trips through the codec", () => {
-  fc.assert(
+test("a command round-trips through the codec", async () => {
+  await fc.assert(
     fc.property(command, (original) => assert.deepEqual(decodeCommand(encodeCommand(original)), original)),
     property(500),
   );
@@ -75,8 +75,8 @@ function survives(decode: () => unknown): void {
   }
 }
 
-test("truncated, bit-flipped and random commands are decoded or rejected cleanly", () => {
-  fc.assert(
+test("truncated, bit-flipped and random commands are decoded or rejected cleanly", async () => {
+  await fc.assert(
     fc.property(
       command,
       fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { maxLength: 4 }),
@@ -91,7 +91,7 @@ test("truncated, bit-flipped and random commands are decoded or rejected cleanly
     ),
     property(300),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(1, 3, 7), (bytes, kind) => {
       survives(() => decodeCommand(bytes));
       survives(() => decodeCommand(Uint8Array.of(1, kind, ...bytes)));

@@ -122,7 +122,7 @@ export function exchange(
   replies: () => boolean = () => true,
 ): RebuildResult {
   const steps = rebuilder.rebuild(target, peers.length);
-  for (let reply: Uint8Array | null = null; ; ) {
+  for (let reply: Uint8Array | null = null; ;) {
     const step = steps.next(reply);
     if (step.done === true) return step.value;
     const { value } = step;

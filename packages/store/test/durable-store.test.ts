@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Outcome } from "../src/commands/outcome.ts";
 import { decodeOutcome, encodeOutcome } from "../src/commands/outcome-codec.ts";
@@ -110,7 +110,7 @@ test("the state machine offers durability only on a persistent backend", () => {
   assert.equal(new StoreMachine(new Store({ backend })).durable?.appliedIndex, 0);
 });
 
-test("a command's outcome round-trips through its stored form", () => {
+test("a command's outcome round-trips through its stored form", async () => {
   const bytes = fc.uint8Array({ maxLength: 20 });
   const kv = fc.record(
     {
@@ -140,7 +140,7 @@ test("a command's outcome round-trips through its stored form", () => {
       }),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(outcome, (one) => assert.deepEqual(decodeOutcome(encodeOutcome(one)), one)),
     property(200),
   );

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { command, key, range, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
 import { differenceOf, StoreModel } from "@quorate/testkit/models";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";

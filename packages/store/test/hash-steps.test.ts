@@ -68,7 +68,7 @@ test("a hash step reads at most one large version of a key", () => {
   };
   const job = store.startKvHash(0);
   assert.ok(job.ok);
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     assert.ok(bytes < 1.5 * longValue.length, `${bytes} bytes`);
     bytes = 0;
     isDone = job.response.step(2000);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { command } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { type Command, putRequest } from "../src/commands/request.ts";
 import { HistoryExport } from "../src/state/history-export.ts";
@@ -73,7 +73,7 @@ test("history import keeps older keys that were live at the compacted revision",
 
 test("a random history round-trips through export and import", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 60 }), checkTransfer),
+    fc.property(fc.array(command, { minLength: 1, maxLength: 60 }), checkTransfer),
     property(150),
   );
 });

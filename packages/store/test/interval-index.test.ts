@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type KeyRange, rangeHolds } from "../src/keys/key-range.ts";
 import { IntervalIndex } from "../src/watch/interval-index.ts";
 
@@ -10,8 +10,8 @@ const range = fc.record({ low: key, high: fc.option(key, { nil: null }) });
 
 const ascending = (left: number, right: number): number => left - right;
 
-test("the index finds the ranges that hold a key, whatever was added and removed", () => {
-  fc.assert(
+test("the index finds the ranges that hold a key, whatever was added and removed", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(range, fc.boolean(), fc.nat(100)), { maxLength: 60 }),
       fc.array(key, { minLength: 1, maxLength: 10 }),

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { PermissionSet } from "../src/auth/permission-set.ts";
 import { keyRange, rangeHolds } from "../src/keys/key-range.ts";
 
@@ -19,8 +19,8 @@ const range = fc
   .tuple(fc.constantFrom(...letters), fc.constantFrom(...ends))
   .map(([key, rangeEnd]) => keyRange(b(key), b(rangeEnd)));
 
-test("permission set: covers a range exactly if it covers each key in it", () => {
-  fc.assert(
+test("permission set: covers a range exactly if it covers each key in it", async () => {
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, asked) => {
       const set = new PermissionSet(ranges);
       const keys = letters.map(b).filter((key) => rangeHolds(asked, key));
@@ -33,8 +33,8 @@ test("permission set: covers a range exactly if it covers each key in it", () =>
   );
 });
 
-test("permission set: the gaps hold exactly the keys that the set does not", () => {
-  fc.assert(
+test("permission set: the gaps hold exactly the keys that the set does not", async () => {
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 6 }), (ranges) => {
       const gaps = new PermissionSet(ranges).gaps();
       for (const letter of ["\0", ...letters, "~~"]) {

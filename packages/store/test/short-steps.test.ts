@@ -140,7 +140,7 @@ test("a hash reads one long value in a step, also while other changes wait for t
   apply(put("z"));
   const job = store.startKvHash(0);
   assert.ok(job.ok);
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     watch.readBytes = 0;
     isDone = job.response.step(1000);
     assert.ok(watch.readBytes < 4_000_000, `one step read ${watch.readBytes} bytes`);
@@ -194,7 +194,7 @@ test("compaction removes deleted keys from the index in short steps", () => {
   apply(deleteRangeRequest(everything));
   apply(put("z"));
   apply({ kind: "compaction", revision: store.revision });
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     store.flush();
     watch.passed = 0;
     isDone = store.compactStep(50);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Hasher } from "../src/state/sha256.ts";
 import { SnapshotParser } from "../src/state/snapshot-parser.ts";
@@ -110,8 +110,8 @@ function assertRefused(target: Driver, bytes: Uint8Array, chunkBytes: number): v
   target.store.flush();
 }
 
-test("restore rejects random bytes", () => {
-  fc.assert(
+test("restore rejects random bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       const target = new Driver();
       for (const bytes of [noise, Uint8Array.of(0x51, 0x53, 0x4e, 0x50, 1, ...noise)])

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/foundation/bytes";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SplitTree } from "../src/backend/split-tree.ts";
 
 type Entries = Map<string, Uint8Array>;
@@ -39,8 +39,8 @@ function expected(entries: Entries, { low, high, reverse }: Range): string[] {
   return reverse ? found.toReversed() : found;
 }
 
-test("split tree: behaves like a sorted array, and clones are unaffected by later changes", () => {
-  fc.assert(
+test("split tree: behaves like a sorted array, and clones are unaffected by later changes", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), fc.array(range, { maxLength: 20 }), (steps, ranges) => {
       const tree = new SplitTree<Uint8Array>();
       const entries: Entries = new Map();

@@ -1,13 +1,13 @@
 import { test } from "node:test";
 import { tuning } from "@quorate/testkit/fixtures/store/arbitrary";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { Harness, step } from "./harness.ts";
 import { openLmdb } from "./temp-folder.ts";
 
-test("the store matches the reference model through flushes, crashes, compaction and snapshots (memory)", () => {
-  fc.assert(
+test("the store matches the reference model through flushes, crashes, compaction and snapshots (memory)", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 90 }), tuning, (steps, sizes) => {
       const backend = new MemoryBackend({ settling: "manual" });
       const harness = new Harness(backend, sizes);
@@ -26,7 +26,7 @@ test("the store matches the reference model through flushes, crashes, compaction
 
 test("the store matches the reference model on LMDB", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), tuning, async (steps, sizes) => {
+    fc.property(fc.array(step, { minLength: 10, maxLength: 60 }), tuning, async (steps, sizes) => {
       const { backend, close } = openLmdb();
       try {
         const harness = new Harness(backend, sizes);

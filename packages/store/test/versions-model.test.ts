@@ -7,7 +7,7 @@ import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import { allRecords, indexedKeys, storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import { randomStream } from "@quorate/testkit/random";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Command,
   deleteRangeRequest,
@@ -201,7 +201,7 @@ class Run {
     const revision = this.revision - below(this.revision - Math.max(0, this.compacted - 1));
     const isDescending = below(2) === 0;
     const sortOrder = isDescending ? SortOrder.descend : SortOrder.ascend;
-    for (let [low, high] = [0, keyCount]; low < high && revision >= this.compacted; ) {
+    for (let [low, high] = [0, keyCount]; low < high && revision >= this.compacted;) {
       const range = { key: b(keyOf(low)), rangeEnd: high === keyCount ? Uint8Array.of(0) : b(keyOf(high)) };
       const result = this.store.range(rangeRequest({ ...range, revision, sortOrder, limit: 1 }));
       assert.ok(result.ok);
@@ -236,8 +236,8 @@ class Run {
   }
 }
 
-test("keys are read correctly at every revision, through merges, compaction, crashes and snapshots", () => {
-  fc.assert(
+test("keys are read correctly at every revision, through merges, compaction, crashes and snapshots", async () => {
+  await fc.assert(
     fc.property(fc.noShrink(fc.integer()), fc.noShrink(tuning), (seed, sizes) => {
       const run = new Run(seed, sizes);
       for (let left = 80; left > 0; left--) run.act();
@@ -247,8 +247,8 @@ test("keys are read correctly at every revision, through merges, compaction, cra
   );
 });
 
-test("a bumped revision is read and hashed like any other, after compaction has removed the deletions before it", () => {
-  fc.assert(
+test("a bumped revision is read and hashed like any other, after compaction has removed the deletions before it", async () => {
+  await fc.assert(
     fc.property(fc.noShrink(fc.integer()), fc.noShrink(tuning), (seed, sizes) => {
       const run = new Run(seed, sizes);
       for (let round = 0; round < 3; round++) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VersionLog } from "../src/keys/version-log.ts";
 import { StoreError } from "../src/store-error.ts";
 import type { Watcher, WatchLimits, WatchRequest } from "../src/watch/watcher.ts";
@@ -303,7 +303,7 @@ test("a consumer that polls rarely makes progress although its buffer is always 
   );
 });
 
-test("under any limits and any order of writes, polls and turns, each watch gets its events once, in order", () => {
+test("under any limits and any order of writes, polls and turns, each watch gets its events once, in order", async () => {
   const limits = fc.record({
     totalBytesMax: fc.constantFrom(1, 700, 3000, MiB),
     bufferEventsMax: fc.constantFrom(1, 5, 1000),
@@ -314,7 +314,7 @@ test("under any limits and any order of writes, polls and turns, each watch gets
     fc.constantFrom("write", "write", "watch", "poll", "poll", "turn", "turn"),
     fc.nat(999),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(limits, fc.array(action, { minLength: 60, maxLength: 200 }), (watchLimits, actions) => {
       const loop = new Loop(watchLimits);
       const { store } = loop.driver;

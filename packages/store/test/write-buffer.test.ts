@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { walk, walkModel } from "@quorate/testkit/fixtures/store/backend-contract";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { openLmdb } from "./temp-folder.ts";
@@ -16,8 +16,8 @@ const action = fc.oneof(
 );
 const ranges = fc.array(fc.tuple(key, fc.option(key, { nil: null }), fc.boolean()), { maxLength: 6 });
 
-test("write buffer: reads match a sorted array throughout a commit, and pinned views do not change", () => {
-  fc.assert(
+test("write buffer: reads match a sorted array throughout a commit, and pinned views do not change", async () => {
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), ranges, fc.nat(60), (actions, bounds, pinAt) => {
       const backend = new MemoryBackend({ settling: "manual" });
       const buffer = new WriteBuffer(backend);

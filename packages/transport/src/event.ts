@@ -25,15 +25,7 @@ export type Direction = "in" | "out";
  * - `local`: this member closed it: the peer was removed, moved or isolated, or the transport is closing.
  */
 export type DisconnectCause =
-  | WireFault
-  | "closed"
-  | "error"
-  | "silent"
-  | "timeout"
-  | "refused"
-  | "superseded"
-  | "too-much"
-  | "local";
+  WireFault | "closed" | "error" | "silent" | "timeout" | "refused" | "superseded" | "too-much" | "local";
 
 /** A complete snapshot. */
 export type SnapshotEnd = { readonly peer: NodeId; readonly id: string; readonly totalBytes: number };

@@ -15,13 +15,7 @@
  * - `config`: an option is invalid; the message names it and gives the reason.
  */
 export type TransportErrorCode =
-  | "unreachable"
-  | "timeout"
-  | "refused"
-  | "failed"
-  | "too-large"
-  | "closed"
-  | "config";
+  "unreachable" | "timeout" | "refused" | "failed" | "too-large" | "closed" | "config";
 
 /** A failed request, or options that cannot work. */
 export class TransportError extends Error {

@@ -28,13 +28,13 @@ describe("clock offset (RFC 5905 §8)", () => {
     assert.equal(offset.estimate(13)?.offsetMs, 42);
   });
 
-  it("is within its uncertainty for any one-way delays", () => {
+  it("is within its uncertainty for any one-way delays", async () => {
     const way = fc.integer({ min: 0, max: 200 });
     const pings = fc.array(fc.record({ outMs: way, backMs: way, heldMs: fc.nat(20) }), {
       minLength: 1,
       maxLength: 20,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(pings, fc.integer({ min: -1000, max: 1000 }), (all, aheadMs) => {
         const offset = new ClockOffset();
         let atMs = 0;

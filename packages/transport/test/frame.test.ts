@@ -142,8 +142,8 @@ describe("frames", () => {
     assert.equal(faultOf(frame(0, bytesOf(10), continuedFlag)), "bad-frame");
   });
 
-  it("parsed from arbitrary bytes yield nothing or a WireError", () => {
-    fc.assert(
+  it("parsed from arbitrary bytes yield nothing or a WireError", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 5 }), (pieces) => {
         faultOf(...pieces);
       }),

@@ -68,8 +68,8 @@ const decoders: Readonly<Record<FrameType, (payload: Uint8Array) => unknown>> = 
   [FrameType.note]: () => undefined,
 };
 
-fuzz("peer-frames", { cases: 1500, rejections: [WireError] }, () => {
-  const messages = [...fc.sample(anyMessage, 200), append(1, 2, 5, 3 * partBytesMin)];
+fuzz("peer-frames", { cases: 1500, rejections: [WireError] }, async () => {
+  const messages = [...(await fc.sample(anyMessage, { numRuns: 200 })), append(1, 2, 5, 3 * partBytesMin)];
   const times = { sentAtMs: 1, sentWallMs: 2, receivedWallMs: 3, answeredWallMs: 4 };
   const others: readonly Unit[] = [
     { type: FrameType.request, payload: payloads.encodeRequest({ id: 1, kind: 2, timeoutMs: 3, bytes }) },

@@ -65,8 +65,8 @@ function parseOrRefuse(bytes: Uint8Array): Handshake | null {
 }
 
 describe("handshake", () => {
-  it("round-trips and reports its length", () => {
-    fc.assert(
+  it("round-trips and reports its length", async () => {
+    await fc.assert(
       fc.property(anyHandshake, (handshake) => {
         const bytes = encodeHandshake(handshake);
         assert.ok(bytes.length <= handshakeBytesMax);
@@ -124,11 +124,11 @@ describe("handshake", () => {
     assert.equal(parsed?.kind === "refusal" ? parsed.detail : "", "a?b?[31m");
   });
 
-  it("settles on the highest version that both speak", () => {
+  it("settles on the highest version that both speak", async () => {
     assert.equal(negotiateVersion({ min: 1, max: 3 }, { min: 2, max: 5 }), 3);
     assert.equal(negotiateVersion({ min: 1, max: 1 }, { min: 1, max: 9 }), 1);
     assert.equal(negotiateVersion({ min: 3, max: 4 }, { min: 1, max: 2 }), null);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 4, maxLength: 4 }), (numbers) => {
         const [a, b, c, d] = numbers as [number, number, number, number];
         const mine = { min: Math.min(a, b), max: Math.max(a, b) };

@@ -32,8 +32,8 @@ function decodeOrRefuse(bytes: Uint8Array): Message | null {
 }
 
 describe("message codec", () => {
-  it("round-trips every message", () => {
-    fc.assert(
+  it("round-trips every message", async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         assert.deepEqual(decodeMessage(encode(message)), message);
       }),
@@ -49,8 +49,8 @@ describe("message codec", () => {
     assert.deepEqual(Object.entries(decodeMessage(Buffer.from(released, "hex"))), Object.entries(message));
   });
 
-  it("round-trips every message of a batch, in order", () => {
-    fc.assert(
+  it("round-trips every message of a batch, in order", async () => {
+    await fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 5 }), (messages) => {
         const writer = new ByteWriter();
         for (const message of messages) encodeBatched(writer, message);
@@ -61,9 +61,9 @@ describe("message codec", () => {
     );
   });
 
-  it("gives the same bytes whether large entries are copied or referenced", () => {
+  it("gives the same bytes whether large entries are copied or referenced", async () => {
     const lengths = fc.array(fc.constantFrom(0, 10, 65_535, 65_536, 200_000), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(lengths, { maxLength: 3 }), (batch) => {
         const copying = new ByteWriter();
         const lending = new ByteWriter({ mayLend: true });
@@ -82,8 +82,8 @@ describe("message codec", () => {
     );
   });
 
-  it("never exceeds its size estimate", () => {
-    fc.assert(
+  it("never exceeds its size estimate", async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         const writer = new ByteWriter();
         encodeBatched(writer, message);
@@ -93,12 +93,12 @@ describe("message codec", () => {
     );
   });
 
-  it("rejects arbitrary bytes only with WireError, and accepts only canonical encodings", () => {
+  it("rejects arbitrary bytes only with WireError, and accepts only canonical encodings", async () => {
     const firstByte = fc.nat(23).map((type) => type | (messageCodecVersion << 5));
     const likely = fc
       .tuple(firstByte, fc.uint8Array({ maxLength: 60 }))
       .map(([first, rest]) => Uint8Array.of(first, ...rest));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(likely, fc.uint8Array({ maxLength: 60 })), (bytes) => {
         const message = decodeOrRefuse(bytes);
         if (message !== null) assert.deepEqual(encode(message), bytes);

@@ -11,8 +11,8 @@ describe("rate limit", () => {
     assert.equal(rate.take(100, 50), 100);
   });
 
-  it("never exceeds its rate plus one burst if callers honour the delays", () => {
-    fc.assert(
+  it("never exceeds its rate plus one burst if callers honour the delays", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(500), { minLength: 1, maxLength: 50 }), (sizes) => {
         const rate = new RateLimit(1000, 0);
         let nowMs = 0;

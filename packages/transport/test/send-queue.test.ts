@@ -25,8 +25,8 @@ const anySteps: fc.Arbitrary<Step[]> = fc.array(
 
 describe("send queue", () => {
   for (const rule of ["oldest", "newest"] as const) {
-    it(`behaves like an array that drops the ${rule}`, () => {
-      fc.assert(fc.property(anySteps, (steps) => compare(rule, steps)));
+    it(`behaves like an array that drops the ${rule}`, async () => {
+      await fc.assert(fc.property(anySteps, (steps) => compare(rule, steps)));
     });
   }
 

@@ -1,5 +1,5 @@
 /**
- * Prints the commands and flags of a release, for flags.tsv: `node record-flags.js CHECKOUT`, with Node 24.
+ * Prints the commands and flags of a release, for flags.tsv: `node record-flags.js CHECKOUT`.
  */
 
 import { globSync } from "node:fs";

@@ -47,7 +47,7 @@ export class ApiServer {
     const authority = new TestAuthority("Kubernetes test CA");
     const { cert, key } = authority.issue({ commonName: "kube-apiserver", addresses: ["127.0.0.1"] });
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    const accountKey = write("accounts.key", privateKey.export({ type: "sec1", format: "pem" }).toString());
+    const accountKey = write("accounts.key", privateKey.export({ type: "sec1", format: "pem" }));
     const flags = {
       "etcd-servers": endpoints.join(),
       "bind-address": "127.0.0.1",

@@ -138,7 +138,7 @@ export class DirectoryBucket implements Bucket {
 
   private async lock(): Promise<DiskLock> {
     const { disk, clock } = this.host;
-    for (const endMs = clock.now() + lockWaitMs; ; ) {
+    for (const endMs = clock.now() + lockWaitMs; ;) {
       try {
         return await (disk instanceof NodeDisk ? lockInThread(this.name) : disk.lock(this.name));
       } catch (error) {

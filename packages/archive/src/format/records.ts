@@ -121,7 +121,7 @@ export function writeEntry(writer: ByteWriter, { term, type, data }: Entry): voi
 /** The data are views of `contents`. */
 export function readEntries(contents: Uint8Array, first: number): readonly Entry[] {
   const entries: Entry[] = [];
-  for (const reader = readerOf(contents); reader.remaining > 0; ) {
+  for (const reader = readerOf(contents); reader.remaining > 0;) {
     const term = reader.varint();
     entries.push({
       type: reader.varint() as Entry["type"],

@@ -87,7 +87,7 @@ export class StreamUpload {
     let filled = 0;
     for await (const chunk of chunks) {
       signal.throwIfAborted();
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         const piece = chunk.subarray(at, at + partBytes - filled);
         buffer.set(piece, filled);
         at += piece.length;

@@ -183,7 +183,7 @@ export class ArchiveReader {
     const { head, ownership } = catalog;
     const { clock } = this.host;
     const waitMs = head.leaseMs > 0 ? expiryMs(head) : this.quietMs(ignoresLag);
-    for (const endMs = startMs + waitMs; clock.now() < endMs; ) {
+    for (const endMs = startMs + waitMs; clock.now() < endMs;) {
       onWait?.(clock.now() - startMs, waitMs);
       await pause(clock, Math.min(1000, endMs - clock.now()), signal);
       const found = await catalog.objects

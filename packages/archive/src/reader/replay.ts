@@ -289,7 +289,7 @@ class Replay {
 
   private async *readAll(keys: readonly string[]): AsyncGenerator<Uint8Array, void, void> {
     const reading: Promise<Uint8Array>[] = [];
-    for (let next = 0; next < keys.length || reading.length > 0; ) {
+    for (let next = 0; next < keys.length || reading.length > 0;) {
       while (next < keys.length && reading.length < prefetched) {
         const body = this.catalog.objects.read(keys[next++] as string, this.options.signal);
         // An error is thrown when its turn comes.

@@ -67,7 +67,7 @@ export class ArchiveRecovery implements Recovery {
       if (!signal.aborted) life.noteArchive({ ...report, validMs: reportValidMs });
     };
     const keepReading = async (): Promise<void> => {
-      for (let readAtMs = clock.now(); life.archive?.finding !== "archive-unusable"; ) {
+      for (let readAtMs = clock.now(); life.archive?.finding !== "archive-unusable";) {
         await pause(clock, tickMs, signal);
         if (signal.aborted) return;
         mayFail &&= life.peers !== "cluster-found";

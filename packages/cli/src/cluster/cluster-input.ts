@@ -35,7 +35,7 @@ export function commandsOfKeys(text: string): readonly ClusterCommand[] {
 /** A key is a character, or an arrow key's escape sequence. */
 function keysOf(text: string): readonly string[] {
   const keys: string[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const length = text.startsWith("\u001b[", at) ? 3 : 1;
     keys.push(text.slice(at, at + length));
     at += length;

@@ -35,7 +35,7 @@ const messageBytesMax = 2 ** 31 - 1;
 /** Calls make at most one extra connection attempt in this time to an endpoint that refuses connections. */
 const redialEveryMs = 100;
 /**
- * The library always sends a server name (SNI). That must not be an IP address (RFC 6066 §3): Node 24 warns, and Bun throws. So this
+ * The library always sends a server name (SNI). That must not be an IP address (RFC 6066 §3): Node and Bun throw. So this
  * reserved name is sent instead, and the certificate is checked against the address.
  */
 const placeholderServerName = "ip-address.invalid";

@@ -75,7 +75,7 @@ export class StreamSession<Request extends object, Response extends object> {
 
   private async run(): Promise<void> {
     const { clock, random } = this.caller.settings;
-    for (let failures = 0; !this.ended.aborted; ) {
+    for (let failures = 0; !this.ended.aborted;) {
       if (failures > 0) await pause(clock, retryDelayMs(failures, random), this.ended);
       const servedMs = await this.round();
       failures = servedMs >= steadyMs ? 0 : failures + 1;

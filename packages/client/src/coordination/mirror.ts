@@ -232,7 +232,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   private async follow(): Promise<void> {
     const { clock, random, watches } = this.coordinator;
-    for (let failures = 0; !this.signal.aborted; ) {
+    for (let failures = 0; !this.signal.aborted;) {
       this.isReloadDue = false;
       try {
         await this.update(() => this.load());

@@ -152,7 +152,7 @@ export async function deleteLock(coordinator: Coordinator, first: KeyValue): Pro
     isRepeated = true;
   };
   const options = { repeatable: true, onUnknown };
-  for (let found: KeyValue | null = first; found?.createRevision === createRevision; ) {
+  for (let found: KeyValue | null = first; found?.createRevision === createRevision;) {
     const { modRevision, lease }: KeyValue = found;
     const result = await beginTxn(coordinator.caller)
       .if(compare.modRevision(key).equals(modRevision))

@@ -10,8 +10,7 @@ type Issue = {
 };
 
 type Validation<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly Issue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
 /** A validator of any library that implements Standard Schema. */
 export type StandardSchema<Input = unknown, Output = Input> = {

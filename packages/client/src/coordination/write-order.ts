@@ -33,7 +33,6 @@ export class WriteOrder {
   private readonly updates: Queues = new Map();
   /** The running function of each key's first update. */
   private readonly firsts = new Map<string, { readonly change: Change; readonly startMs: number }>();
-  private running = 0;
   private readonly calling = new AsyncLocalStorage<Change>();
 
   constructor(clock: Clock, subject: string) {
@@ -76,14 +75,11 @@ export class WriteOrder {
     };
     if (turn === null) begin();
     else change.writes.set(key, turn.then(begin));
-    this.running++;
     try {
       return await this.calling.run(change, call);
     } finally {
       change.isRunning = false;
       if (this.firsts.get(key)?.change === change) this.firsts.delete(key);
-      // On Node 22, an enabled storage slows down every promise of the process.
-      if (--this.running === 0) this.calling.disable();
     }
   }
 

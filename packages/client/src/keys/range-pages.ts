@@ -42,7 +42,7 @@ export async function* rangePages(
 ): AsyncGenerator<RangeResponse, void, undefined> {
   let { key, revision } = request;
   let isFull = size === "full";
-  for (let limit = isFull ? keysMax : Math.min(firstLimit, keysMax); ; ) {
+  for (let limit = isFull ? keysMax : Math.min(firstLimit, keysMax); ;) {
     let page: RangeResponse;
     try {
       page = await call({ ...request, key, revision, limit });

@@ -18,9 +18,7 @@ export type Bytes = string | Uint8Array;
  * range has no upper bound.
  */
 export type Selection =
-  | { readonly key: Bytes }
-  | { readonly prefix: Bytes }
-  | { readonly from: Bytes; readonly to?: Bytes };
+  { readonly key: Bytes } | { readonly prefix: Bytes } | { readonly from: Bytes; readonly to?: Bytes };
 
 /**
  * A selection in the wire format: one key, or `[key, rangeEnd)`. A `rangeEnd` of one zero byte means no upper bound.

@@ -64,7 +64,7 @@ export function shuffle<Choice extends Preference>(
   random: RegistrySeams["random"],
 ): readonly Choice[] {
   const mixed: (readonly Choice[])[] = [];
-  for (let from = 0; from < choices.length; ) {
+  for (let from = 0; from < choices.length;) {
     const priority = choices[from]?.priority;
     const next = choices.findIndex((choice, at) => at > from && choice.priority !== priority);
     const end = next === -1 ? choices.length : next;

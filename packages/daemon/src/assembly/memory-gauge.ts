@@ -3,7 +3,7 @@
  * process within its container or within V8's heap limit.
  */
 
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks";
+import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { isMainThread } from "node:worker_threads";
@@ -119,7 +119,7 @@ export function collectGarbage(onCollected: () => void): void {
     return;
   }
   const observer = new PerformanceObserver((list) => {
-    const entries = list.getEntries() as { readonly detail?: NodeGCPerformanceDetail }[];
+    const entries = list.getEntries() as { readonly detail?: { readonly kind: number } }[];
     if (!entries.some(({ detail }) => detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR)) return;
     observer.disconnect();
     finish();

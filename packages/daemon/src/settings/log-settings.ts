@@ -10,8 +10,7 @@ export type LogLevel = "debug" | "info" | "warn" | "error" | "fatal";
 
 /** A destination of log lines. */
 export type LogTarget =
-  | { readonly kind: "stderr" | "stdout" }
-  | { readonly kind: "file"; readonly path: string };
+  { readonly kind: "stderr" | "stdout" } | { readonly kind: "file"; readonly path: string };
 
 export type LogSettings = {
   readonly level: LogLevel;

@@ -60,16 +60,17 @@ export async function openTracing(
   settings: TracingSettings,
   onDelivery: DeliveryListener = () => undefined,
 ): Promise<OpenTracing> {
-  const [sdk, { detectResources, envDetector, resourceFromAttributes }, exporter] = await Promise.all([
-    import("@opentelemetry/sdk-trace"),
-    import("@opentelemetry/resources"),
-    makeExporter(settings),
-  ]);
+  const [sdk, { detectResources, resourceAttributesEnvDetector, resourceFromAttributes }, exporter] =
+    await Promise.all([
+      import("@opentelemetry/sdk-trace"),
+      import("@opentelemetry/resources"),
+      makeExporter(settings),
+    ]);
   const { AlwaysOnSampler, BatchSpanProcessor, ParentBasedSampler, TraceIdRatioBasedSampler } = sdk;
   const byShare = new TraceIdRatioBasedSampler(settings.share);
   const usual = settings.obeysCallers ? new ParentBasedSampler({ root: byShare }) : byShare;
   const provider = new sdk.TracerProvider({
-    resource: detectResources({ detectors: [envDetector] }).merge(
+    resource: detectResources({ detectors: [resourceAttributesEnvDetector] }).merge(
       resourceFromAttributes({
         "service.name": settings.serviceName,
         "service.instance.id": settings.instanceId,

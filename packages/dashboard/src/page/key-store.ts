@@ -24,8 +24,7 @@ export type RangeJson = {
 
 /** The result of a change. After a conflict, `current` is the key as it is now; null if it does not exist. */
 export type Outcome =
-  | { readonly isApplied: true }
-  | { readonly isApplied: false; readonly current: KeyJson | null };
+  { readonly isApplied: true } | { readonly isApplied: false; readonly current: KeyJson | null };
 
 /**
  * Reads from the member that serves the page. This works without a quorum, but may be stale. The limit is lowered until the

@@ -410,7 +410,7 @@ export class Registration implements AsyncDisposable {
     const { emit, clock, random } = this.context;
     const { role = "", stopMs = 0 } = this.options;
     const ended = this.ending.signal;
-    for (let incarnation = first; ; ) {
+    for (let incarnation = first; ;) {
       incarnation ??= await this.claimAgain();
       if (incarnation === null) return;
       if (this.work.signal.aborted) return;

@@ -42,8 +42,7 @@ export type Link = {
 
 /** A resource that can run out. In bytes, except for `files`. */
 export type Limit =
-  | { readonly kind: "quota" | "memory" | "files"; readonly used: number; readonly max: number }
-  | VolumeLimit;
+  { readonly kind: "quota" | "memory" | "files"; readonly used: number; readonly max: number } | VolumeLimit;
 
 /** The usage of a volume, in bytes. */
 export type VolumeLimit = {

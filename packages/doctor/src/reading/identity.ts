@@ -16,23 +16,17 @@ export type Identity = {
 };
 
 const hex = "[0-9a-f]{1,16}";
-/** Messages of capnslog and of the raft library. They are separate patterns because Node 22 rejects duplicate group names. */
-const messages = [
-  `^(?:raft\\.node: |newRaft )?(?<id>${hex}) (?:became |is starting a new|\\[(?:term|logterm|peers|commit|quorum)|(?:has )?received |switched to conf|(?:elected|changed|lost) leader|no leader at)`,
-  `^(?:re)?starting member (?<id>${hex}) in cluster (?<clusterId>${hex})`,
-  `^published \\{Name:(?<name>\\S+) .* to cluster (?<clusterId>${hex})`,
-  "^(?<banner>name) = (?<name>\\S+)$",
-  "^(?<banner>etcd Version): (?<version>\\S+)",
-  "^(?<banner>Running: ?$|starting an etcd server$|recognized and used environment variable)",
-].map((pattern) => new RegExp(pattern));
-
-function groupsOf(message: string): Readonly<Record<string, string>> | undefined {
-  for (const pattern of messages) {
-    const match = pattern.exec(message);
-    if (match !== null) return match.groups;
-  }
-  return undefined;
-}
+/** Messages of capnslog and of the raft library. */
+const messages = new RegExp(
+  [
+    `^(?:raft\\.node: |newRaft )?(?<id>${hex}) (?:became |is starting a new|\\[(?:term|logterm|peers|commit|quorum)|(?:has )?received |switched to conf|(?:elected|changed|lost) leader|no leader at)`,
+    `^(?:re)?starting member (?<id>${hex}) in cluster (?<clusterId>${hex})`,
+    `^published \\{Name:(?<name>\\S+) .* to cluster (?<clusterId>${hex})`,
+    "^(?<banner>name) = (?<name>\\S+)$",
+    "^(?<banner>etcd Version): (?<version>\\S+)",
+    "^(?<banner>Running: ?$|starting an etcd server$|recognized and used environment variable)",
+  ].join("|"),
+);
 
 function textOf(value: unknown): string {
   return typeof value === "string" && value.length <= 256 ? value : "";
@@ -53,7 +47,7 @@ export function identityOf(
       isBanner: isStart,
     };
   }
-  const groups = groupsOf(message);
+  const groups = messages.exec(message)?.groups;
   const attributes = textOf(fields["local-member-attributes"]);
   const isNamed = message === "starting an etcd server";
   const id = textOf(fields["local-member-id"]) || (groups?.["id"] ?? self);

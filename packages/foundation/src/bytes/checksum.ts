@@ -25,7 +25,7 @@ const ieee = makeTables(0xedb88320);
 const castagnoli = makeTables(0x82f63b78);
 const native = findNative();
 
-/** Null outside Node, and on old Node versions. */
+/** Null outside Node. */
 function findNative(): Checksum | null {
   const { process } = globalThis as {
     process?: { getBuiltinModule?: (name: string) => { crc32?: Checksum } | undefined };

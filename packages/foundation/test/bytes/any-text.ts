@@ -1,6 +1,6 @@
 /** Texts of any characters, half of them ASCII. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const character = fc.oneof(
   fc.nat(0x7f),

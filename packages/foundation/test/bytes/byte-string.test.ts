@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   compareBytes,
   encodeText,
@@ -20,8 +20,8 @@ const key = fc
   .array(fc.constantFrom(0, 1, 0xfe, 0xff), { maxLength: 4 })
   .map((bytes) => Uint8Array.from(bytes));
 
-test("byte strings are ordered as the platform orders them", () => {
-  fc.assert(
+test("byte strings are ordered as the platform orders them", async () => {
+  await fc.assert(
     fc.property(key, key, (left, right) => {
       assert.equal(Math.sign(compareBytes(left, right)), Buffer.compare(left, right));
       assert.equal(equalBytes(left, right), Buffer.compare(left, right) === 0);
@@ -32,8 +32,8 @@ test("byte strings are ordered as the platform orders them", () => {
   );
 });
 
-test("no byte string sorts between a byte string and its successor", () => {
-  fc.assert(
+test("no byte string sorts between a byte string and its successor", async () => {
+  await fc.assert(
     fc.property(key, key, (bytes, other) => {
       const next = successorOf(bytes);
       assert.ok(compareBytes(bytes, next) < 0);
@@ -49,8 +49,8 @@ test("computing a prefix's range end does not mutate a Buffer", () => {
   assert.equal(prefix.toString(), "a/");
 });
 
-test("a prefix's range end separates the keys with that prefix from all later keys", () => {
-  fc.assert(
+test("a prefix's range end separates the keys with that prefix from all later keys", async () => {
+  await fc.assert(
     fc.property(key, key, (prefix, other) => {
       const end = prefixEnd(prefix);
       assert.equal(
@@ -64,8 +64,8 @@ test("a prefix's range end separates the keys with that prefix from all later ke
   );
 });
 
-test("UTF-8 encoding matches the platform's", () => {
-  fc.assert(
+test("UTF-8 encoding matches the platform's", async () => {
+  await fc.assert(
     fc.property(anyText, (text) => {
       assert.deepEqual(encodeText(text), new TextEncoder().encode(text));
     }),

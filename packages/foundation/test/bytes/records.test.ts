@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   ByteWriter,
   type CorruptError,
@@ -112,8 +112,8 @@ function write(fields: readonly Field[], writer: ByteWriter = new ByteWriter()):
   return writer;
 }
 
-test("every record round-trips at any offset", () => {
-  fc.assert(
+test("every record round-trips at any offset", async () => {
+  await fc.assert(
     fc.property(record, fc.nat(20), fc.nat(20), (fields, before, behind) => {
       const bytes = write(fields).copy();
       const framed = new Uint8Array(before + bytes.length + behind).fill(0xee);
@@ -133,9 +133,9 @@ test("every record round-trips at any offset", () => {
   );
 });
 
-test("a writer can be reused, and all its output methods give the same bytes", () => {
+test("a writer can be reused, and all its output methods give the same bytes", async () => {
   const writer = new ByteWriter({ capacityBytes: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(record, (fields) => {
       const expected = write(fields).copy();
       write(fields, writer.reset());
@@ -149,9 +149,9 @@ test("a writer can be reused, and all its output methods give the same bytes", (
   );
 });
 
-test("buffers taken from a writer share memory without overwriting each other", () => {
+test("buffers taken from a writer share memory without overwriting each other", async () => {
   const writer = new ByteWriter();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40_000 }), { maxLength: 8 }), (units) => {
       const taken = units.map((unit): Uint8Array => {
         writer.begin(unit.length);
@@ -163,10 +163,10 @@ test("buffers taken from a writer share memory without overwriting each other", 
   );
 });
 
-test("a zero-copy writer references long byte strings, and its chunks equal the copied output", () => {
+test("a zero-copy writer references long byte strings, and its chunks equal the copied output", async () => {
   const lengths = fc.constantFrom(0, 10, lentBytesMin - 1, lentBytesMin, 3 * lentBytesMin);
   const lending = new ByteWriter({ mayLend: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(lengths, safe), { maxLength: 4 }), (parts) => {
       const copying = new ByteWriter();
       const own = parts.map(([length]) => new Uint8Array(length).fill(length + 1));
@@ -206,8 +206,8 @@ test("headers are prepended to a long byte string without copying it or overwrit
   assert.ok(Buffer.concat([Uint8Array.of(10, 11), head, bytes]).equals(again));
 });
 
-test("writing a slice of a byte string equals writing a copy of that slice", () => {
-  fc.assert(
+test("writing a slice of a byte string equals writing a copy of that slice", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(200), fc.nat(200), (bytes, one, other) => {
       const [from = 0, to = 0] = [one, other].map((at) => Math.min(at, bytes.length)).sort((a, b) => a - b);
       const expected = new ByteWriter().block(bytes.slice(from, to)).copy();
@@ -251,7 +251,7 @@ test("overlong varints and those above 53 bits are reported as corrupt", () => {
     assert.throws(() => new ByteReader(Uint8Array.from(bytes)).varint(), Corrupt, bytes.join(" "));
 });
 
-test("truncated or arbitrary input fails only with a corruption error", () => {
+test("truncated or arbitrary input fails only with a corruption error", async () => {
   const attempt = (fields: readonly Field[], bytes: Uint8Array): void => {
     const reader = new ByteReader(bytes);
     try {
@@ -261,7 +261,7 @@ test("truncated or arbitrary input fails only with a corruption error", () => {
       assert.ok(error instanceof Corrupt, String(error));
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(record, fc.uint8Array({ maxLength: 60 }), (fields, garbage) => {
       attempt(fields, garbage);
       const bytes = write(fields).view();

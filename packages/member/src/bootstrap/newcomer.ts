@@ -158,7 +158,7 @@ export class Newcomer {
       await this.load();
       this.startedAtMs = clock.now();
       this.reported = { reason: "", atMs: clock.now() + firstReportMs - reportEveryMs };
-      for (let reason = "no node has responded yet"; ; ) {
+      for (let reason = "no node has responded yet"; ;) {
         throwIfAborted(signal, reason);
         const polledAtMs = clock.now();
         const poll = await discovery.poll({ needsOneMember: true, signal });
@@ -476,7 +476,7 @@ export class Newcomer {
       candidate: self,
       ...(replica && life.recovery?.mayActAsClient !== false && { asClient: replica.asClient }),
     } as const;
-    for (let address: string | null = first; address !== null; ) {
+    for (let address: string | null = first; address !== null;) {
       const askedAtMs = clock.now();
       const response: Admitted | Failure = await discovery.ask(address, question, decodeAdmitted);
       if ("cause" in response) return response;

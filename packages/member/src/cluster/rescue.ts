@@ -195,7 +195,7 @@ async function applyAll<Result>(
 
 function* entriesAfter(index: number, { storage }: CompleteLog): Generator<readonly Entry[], void, void> {
   const end = storage.lastIndex() + 1;
-  for (let next = index + 1; next < end; ) {
+  for (let next = index + 1; next < end;) {
     const entries = storage.entries(next, end, pageBytes);
     if (typeof entries === "string")
       throw definiteError("failed", `entries from ${next} on cannot be read: ${entries}`);

@@ -16,8 +16,7 @@ export const votersMax = 9;
 
 /** The field `ask` distinguishes these from the other kinds of inquiry, such as a look-up. */
 export type Question =
-  | StatusQuestion
-  | { readonly ask: "join"; readonly candidate: Candidate; readonly asClient?: ClientWhen };
+  StatusQuestion | { readonly ask: "join"; readonly candidate: Candidate; readonly asClient?: ClientWhen };
 
 /** A cluster without a quorum needs this many of these silent voters. */
 export type Shortage = {

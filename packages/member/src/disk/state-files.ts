@@ -167,7 +167,7 @@ export class StateFiles {
     await disk.removeTree(incoming);
     for (const path of [dataDir, commits]) await disk.createDirectory(path);
     let position = 0;
-    for (let length: number; (length = (await readExactly(stream, 4)).readUInt32BE()) > 0; ) {
+    for (let length: number; (length = (await readExactly(stream, 4)).readUInt32BE()) > 0;) {
       const bytes = await readExactly(stream, length);
       ({ position } = decodeRecord(bytes, "a commit record of the snapshot"));
       await writeDurably(join(commits, String(position)), bytes);

@@ -95,7 +95,7 @@ export async function awaitPollers(
       },
     });
     emit({ kind: "join-waiting", reason, cause: "removed" });
-    for (const endMs = clock.now() + 3 * seedSearchMs; clock.now() < endMs; ) {
+    for (const endMs = clock.now() + 3 * seedSearchMs; clock.now() < endMs;) {
       await pause(clock, searchAfterMs, signal);
       throwIfAborted(signal, reason);
       const { responses, scope } = await discovery.poll({ signal });

@@ -19,14 +19,7 @@ export type Claim = "held" | "pending" | "copy";
  * - `no-member`, `too-early`, `free`: no other process has this ID. No member has responded, the wait after a move is running, or it is over.
  */
 export type ClaimFinding =
-  | "leader"
-  | "restored-twice"
-  | "outranked"
-  | "original"
-  | "twin"
-  | "no-member"
-  | "too-early"
-  | "free";
+  "leader" | "restored-twice" | "outranked" | "original" | "twin" | "no-member" | "too-early" | "free";
 
 /** Any other finding leaves the claim as it is. */
 const claimTransitions: Record<Claim, Partial<Record<ClaimFinding, Claim>>> = {

@@ -130,7 +130,7 @@ export class PinnedSnapshot {
   /** Returns fewer than `bytesMax` only at the end. The bytes are the caller's. */
   private async read(pass: Pass, offset: number, bytesMax: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(Math.min(bytesMax, Math.max(0, (this.content?.totalBytes ?? 0) - offset)));
-    for (let filled = 0; filled < bytes.length; ) {
+    for (let filled = 0; filled < bytes.length;) {
       const from = offset + filled - pass.offset;
       if (from >= pass.chunk.length) {
         if (await this.advance(pass)) continue;

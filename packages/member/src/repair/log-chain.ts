@@ -63,7 +63,7 @@ export function piece(
 ): LogFragment | null {
   if (!belongs((index) => source.term(index), link)) return null;
   const entries: Entry[] = [];
-  for (let bytes = 0; entries.length < countMax && bytes < bytesMax; ) {
+  for (let bytes = 0; entries.length < countMax && bytes < bytesMax;) {
     const entry = source.entry(link.index - entries.length);
     if (entry === null) break;
     entries.push(entry);
@@ -102,7 +102,7 @@ export class LogChain {
 
   /** Extends the chain as far as these sources allow. */
   extendFrom(sources: readonly StoredFragment[]): void {
-    for (let isGrowing = true; isGrowing; ) {
+    for (let isGrowing = true; isGrowing;) {
       isGrowing = sources.some((source) => {
         const found = storedPiece(source, this.link);
         if (found !== null) this.extend(found);

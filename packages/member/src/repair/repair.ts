@@ -89,7 +89,7 @@ export class Repair {
   async run(): Promise<RepairReport | null> {
     const { peers, hasPeers, clock, signal, removal, emit } = this.deps;
     let result = await this.fromOwnFiles(!hasPeers);
-    for (let reason = "its peers have not responded yet", told = ""; result === null; ) {
+    for (let reason = "its peers have not responded yet", told = ""; result === null;) {
       if (!hasPeers) return null;
       throwIfAborted(signal, `it is repairing its data: ${reason}`);
       const removed = removal();
@@ -140,7 +140,7 @@ export class Repair {
 
   private async fetchEntries(chain: LogChain, floor: number, statuses: Statuses): Promise<void> {
     const { peers, log, signal } = this.deps;
-    for (let isGrowing = true; isGrowing && chain.start > floor && !signal.aborted; ) {
+    for (let isGrowing = true; isGrowing && chain.start > floor && !signal.aborted;) {
       isGrowing = false;
       const { link } = chain;
       const ends = log.fragments.map((fragment) => endOfFragment(fragment).index);
@@ -244,7 +244,7 @@ export class Repair {
     const unwritten: Uint8Array[] = [];
     let draft: SnapshotDraft | null = null;
     try {
-      for (let offset = 0; !signal.aborted; ) {
+      for (let offset = 0; !signal.aborted;) {
         const chunk = await peers.ask(peer, { kind: "chunk", snapshot, offset }, (bytes) => bytes.slice());
         if (chunk === null) return false;
         if (chunk.length === 0) {

@@ -25,7 +25,7 @@ export function storedKeys(store: Replayed["store"], range: WireRange, clusterId
   };
   async function* pages(): ExportSource["pages"] {
     const { count } = read(range.key, true);
-    for (let key: Uint8Array | null = range.key; key !== null; ) {
+    for (let key: Uint8Array | null = range.key; key !== null;) {
       const { kvs, more } = read(key, false);
       const last = kvs.at(-1);
       key = more && last !== undefined ? successorOf(last.key) : null;

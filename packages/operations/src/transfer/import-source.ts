@@ -175,7 +175,7 @@ async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string,
   // Not fatal: the checksum covers every character, and an error of the parser names its line.
   const decoder = new StringDecoder();
   const checkLines = lineLimiter(lineLengthMax());
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     signal.throwIfAborted();
     const bytesRead = await handle.read(buffer, position);
     position += bytesRead;

@@ -153,7 +153,7 @@ export class Gossip {
       const outbox = this.outboxOf(peer);
       let wasBehind = true;
       try {
-        for (let at = 0; at < keys.length; ) {
+        for (let at = 0; at < keys.length;) {
           wasBehind &&= outbox.isBehind;
           const some = at === 0 ? firstKeys : this.batchOf(keys, at);
           await this.push(peer, outbox, some, at === 0 ? first : this.encodePush(some, false));
@@ -192,7 +192,7 @@ export class Gossip {
    */
   async differences(peer: NodeId): Promise<ReadonlyMap<string, Mark | null>> {
     const all = new Map<string, Mark | null>();
-    for (let from = 0; from < bucketCount; ) {
+    for (let from = 0; from < bucketCount;) {
       const { marks, next } = await this.differencesIn(peer, from, bucketCount, null);
       for (const [key, mark] of marks) all.set(key, mark);
       from = next;
@@ -203,7 +203,7 @@ export class Gossip {
   /** Fetches a peer's current records of some instances. @throws the links' errors; RegistryFormatError */
   async fetch(peer: NodeId, keys: readonly string[]): Promise<readonly RegistryRecord[]> {
     const records: RegistryRecord[] = [];
-    for (let at = 0; at < keys.length; ) {
+    for (let at = 0; at < keys.length;) {
       const answer = fieldsOf(await this.ask(peer, { kind: "fetch", keys: keys.slice(at) }));
       records.push(...readRecords(answer));
       at += Math.max(1, answer.count("answered"));
@@ -396,7 +396,7 @@ export class Gossip {
     only: readonly number[] | null,
   ): Promise<void> {
     const { catalog } = this.deps.recordStore;
-    for (let from = begin; from < end && !this.isStopped; ) {
+    for (let from = begin; from < end && !this.isStopped;) {
       const { marks, next } = await this.differencesIn(peer, from, end, only);
       const wanted: (readonly [string, Mark])[] = [];
       for (const [key, theirs] of marks) {

@@ -33,10 +33,10 @@ export type HttpResponse = Writable & {
 export type HttpHandler = (request: HttpRequest, response: HttpResponse) => void;
 
 /**
- * Takes over the connection of an `Upgrade` request; `rest` holds the bytes after the headers. Returns false to have
- * the request handled normally. It must not throw.
+ * Decides on an `Upgrade` request. Returns null to have it handled normally, or a function that takes over the connection;
+ * `rest` holds the bytes after the headers. It may be asked twice, and neither function may throw.
  */
-export type UpgradeHandler = (request: HttpRequest, socket: Duplex, rest: Buffer) => boolean;
+export type UpgradeHandler = (request: HttpRequest) => ((socket: Duplex, rest: Buffer) => void) | null;
 
 /** `address:port` of a socket's client. */
 export function peerOf(socket: Socket): string {
@@ -89,12 +89,16 @@ export function respondWrongMethod(response: HttpResponse, allowed: string): voi
 
 /** Closes the connection after the response if the request has a body, which would otherwise have to be read. */
 export function closeAfter(request: HttpRequest, response: HttpResponse): void {
-  const { "content-length": length, "transfer-encoding": encoding } = request.headers;
-  const hasBody = encoding !== undefined || (length !== undefined && length !== "0");
-  if (hasBody && request.httpVersionMajor === 1) response.setHeader("connection", "close");
+  if (hasBody(request) && request.httpVersionMajor === 1) response.setHeader("connection", "close");
 }
 
-/** Whether a request asks for a WebSocket. */
-export function wantsWebSocket({ method, headers }: HttpRequest): boolean {
-  return method === "GET" && /^websocket$/i.test(String(headers["upgrade"] ?? ""));
+/** Whether a request asks for a WebSocket. A handshake has no body. */
+export function wantsWebSocket(request: HttpRequest): boolean {
+  const { method, headers } = request;
+  return method === "GET" && /^websocket$/i.test(String(headers["upgrade"] ?? "")) && !hasBody(request);
+}
+
+function hasBody({ headers }: HttpRequest): boolean {
+  const { "content-length": length, "transfer-encoding": encoding } = headers;
+  return encoding !== undefined || (length !== undefined && length !== "0");
 }

@@ -180,7 +180,7 @@ export class FrameWriter {
       this.used = used;
       return;
     }
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const buffer = this.room(1);
       const until = Math.min(end, at + buffer.length - this.used);
       buffer.set(at === 0 && until === bytes.length ? bytes : bytes.subarray(at, until), this.used);

@@ -10,6 +10,7 @@
 import type { Server as HttpServer, IncomingMessage, ServerResponse } from "node:http";
 import type { Server as HttpsServer } from "node:https";
 import type { Server, Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { TLSSocket, Server as TlsServer } from "node:tls";
 import type { MemoryBudget } from "@quorate/budget";
 import type { FullClock } from "@quorate/foundation";
@@ -102,6 +103,8 @@ export class Listener {
       keepAliveTimeout: limits.idleHttp1Ms,
       connectionsCheckingInterval: Math.min(1000, limits.headersMs),
       maxHeaderSize: limits.headerBytesMax,
+      // A client may accept a plain response instead, as curl does for HTTP/2.
+      shouldUpgradeCallback: (request: IncomingMessage) => target.onUpgrade(request) !== null,
       noDelay: true,
       // Detects clients that vanished without closing.
       keepAlive: true,
@@ -284,14 +287,14 @@ export class Listener {
       else this.rejectCertificate(peerOf(socket), { subject: null, ...refusal });
       socket.destroy();
     });
-    server.on("upgrade", (request: IncomingMessage, socket: Socket, rest: Buffer) => {
-      if (isResponding(socket)) {
+    server.on("upgrade", (request: IncomingMessage, socket: Duplex, rest: Buffer) => {
+      if (isResponding(request.socket)) {
         this.reportRejection(
-          peerOf(socket),
+          peerOf(request.socket),
           "the client requested an upgrade while earlier requests were still pending",
         );
         socket.destroy();
-      } else if (!target.onUpgrade(request, socket, rest)) this.serveWithoutUpgrade(request, socket, rest);
+      } else target.onUpgrade(request)?.(socket, rest);
     });
     server.on("clientError", (error: Error, socket: Socket) => {
       this.reportError(peerOf(socket), error);
@@ -348,23 +351,6 @@ export class Listener {
       }
     };
     socket.on("data", onData).on("end", onEnd).on("close", onClose).on("error", onError);
-  }
-
-  /**
-   * Node detaches its parser after an `Upgrade` request. A client may accept a plain response instead (curl, for
-   * HTTP/2), so the request is replayed without the upgrade.
-   */
-  private serveWithoutUpgrade(request: IncomingMessage, socket: Socket, rest: Buffer): void {
-    const { method, url, httpVersion, rawHeaders } = request;
-    const lines = [`${method} ${url} HTTP/${httpVersion}`];
-    for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
-      const name = rawHeaders[at] as string;
-      if (!/^(?:upgrade|connection|http2-settings)$/i.test(name))
-        lines.push(`${name}: ${rawHeaders[at + 1]}`);
-    }
-    socket.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), rest]));
-    this.serveHttp1(socket);
-    socket.resume();
   }
 
   private keep(socket: Socket): void {

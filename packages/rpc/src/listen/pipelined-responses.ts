@@ -1,6 +1,6 @@
 /**
  * HTTP/1.1 pipelining: Node starts the handler of each request at once, and queues its response behind the earlier ones. When the
- * connection closes, the queued responses do not emit `close` on Node 22, nor on Node 24 if an upgrade or a CONNECT followed them.
+ * connection closes, the queued responses do not emit `close` if an upgrade or a CONNECT followed them.
  * A queued watch or lock would never end.
  */
 

@@ -90,7 +90,7 @@ const onlyGrpc: HttpHandler = (_request, response) => {
 /** An encoded response moves to the application's thread, and is the application's memory from then on. */
 const localConnection: CallConnection = { peer: "in-process:0", certificateName: null, responseCopies: 1 };
 
-const noUpgrades: UpgradeHandler = () => false;
+const noUpgrades: UpgradeHandler = () => null;
 
 /** The key of a bound address and its TLS mode. URLs with port 0 are distinguished by their text. */
 function placeOf({ place, url }: ListenUrl, isTls: boolean): string {

@@ -48,7 +48,7 @@ export function limitTlsWrites(socket: Socket, { pool, shares }: MemoryBudget): 
 function* recordsOf(chunks: readonly Chunk[]): Generator<Chunk[], undefined> {
   let [record, leftBytes]: [Chunk[], number] = [[], recordBytes];
   for (const { chunk, encoding } of chunks) {
-    for (let rest = typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk; rest.length > 0; ) {
+    for (let rest = typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk; rest.length > 0;) {
       const piece = rest.subarray(0, leftBytes);
       record.push({ chunk: piece, encoding });
       rest = rest.subarray(piece.length);

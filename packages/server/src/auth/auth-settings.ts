@@ -37,8 +37,7 @@ export type JwtSettings = {
 
 /** The kind of token that a login returns. */
 export type TokenSettings =
-  | { readonly kind: "simple"; readonly ttlMs: number }
-  | ({ readonly kind: "jwt" } & JwtSettings);
+  { readonly kind: "simple"; readonly ttlMs: number } | ({ readonly kind: "jwt" } & JwtSettings);
 
 /** Authentication settings. */
 export type AuthSettings = {

@@ -196,33 +196,35 @@ function respondNotFound(deps: HttpDeps, path: string, request: HttpRequest, res
 
 /** WebSockets on the paths of the gateway. */
 export function clientUpgrade(deps: HttpDeps): UpgradeHandler {
-  return (request, socket, rest) => {
+  return (request) => {
     const { path } = split(request);
     const { gateway, origins, observe } = deps;
     const route = gateway?.find(path);
-    if (gateway === null || route === undefined || !wantsWebSocket(request)) return false;
-    const startedAt = deps.now();
-    const note = (status: number): void => observe(route.method.path, "GET", status, deps.now() - startedAt);
-    const refusal = origins.refusalOfPage(request.headers) ?? refusalOfHost(deps, path, request);
-    if (refusal !== null) {
-      rejectUpgrade(socket, "403 Forbidden", refusal);
-      note(403);
-      return true;
-    }
-    if (rest.length > 0) socket.unshift(rest);
-    try {
-      if (gateway.serveSocket(route, request, socket, origins.acceptsCookie(request.headers))) {
-        socket.once("close", () => note(101));
-        return true;
+    if (gateway === null || route === undefined || !wantsWebSocket(request)) return null;
+    return (socket, rest) => {
+      const startedAt = deps.now();
+      const note = (status: number): void =>
+        observe(route.method.path, "GET", status, deps.now() - startedAt);
+      const refusal = origins.refusalOfPage(request.headers) ?? refusalOfHost(deps, path, request);
+      if (refusal !== null) {
+        rejectUpgrade(socket, "403 Forbidden", refusal);
+        note(403);
+        return;
       }
-      const needs = "version 13, a key of 16 bytes, and subprotocols that are tokens separated by commas";
-      rejectUpgrade(socket, "400 Bad Request", `a WebSocket handshake needs ${needs}`);
-      note(400);
-    } catch (error) {
-      rejectUpgrade(socket, "503 Service Unavailable", `WebSockets are not available: ${String(error)}`);
-      note(503);
-    }
-    return true;
+      if (rest.length > 0) socket.unshift(rest);
+      try {
+        if (gateway.serveSocket(route, request, socket, origins.acceptsCookie(request.headers))) {
+          socket.once("close", () => note(101));
+          return;
+        }
+        const needs = "version 13, a key of 16 bytes, and subprotocols that are tokens separated by commas";
+        rejectUpgrade(socket, "400 Bad Request", `a WebSocket handshake needs ${needs}`);
+        note(400);
+      } catch (error) {
+        rejectUpgrade(socket, "503 Service Unavailable", `WebSockets are not available: ${String(error)}`);
+        note(503);
+      }
+    };
   };
 }
 

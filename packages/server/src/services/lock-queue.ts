@@ -111,7 +111,7 @@ export async function acquireFirst(
 ): Promise<{ readonly contender: Contender; readonly revision: number }> {
   const join = (): Promise<Contender> =>
     inTime(core, joinQueue(core, prefix, lease, value ?? new Uint8Array(0), context), context);
-  for (let contender = await join(); ; ) {
+  for (let contender = await join(); ;) {
     try {
       const revision = contender.isFirst
         ? contender.enteredRevision

@@ -109,7 +109,7 @@ class Shrinking {
   /** Tries what a pass proposes, and asks it again after every success. */
   private async inPass(pass: Pass): Promise<boolean> {
     let gained = false;
-    for (let again = true; again; ) {
+    for (let again = true; again;) {
       again = false;
       for (const candidate of candidatesOf(pass, this.plan, this.verdict)) {
         if (!(await this.take(candidate))) continue;

@@ -92,7 +92,7 @@ export function plainClient(
   const beat = { namespace, id, fence: null, check: null, status: "passing", output: null } as const;
   let isLeaving = false;
   const run = async (): Promise<void> => {
-    for (let isRegistered = false; !isLeaving; ) {
+    for (let isRegistered = false; !isLeaving;) {
       let isAnswered: boolean;
       if (isRegistered) {
         const verdicts = await process.call(

@@ -166,7 +166,7 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
   private async askForFailing(): Promise<void> {
     const operator = this.operatorAt(null);
     operator.anyMachine().see({ kind: "failing-asked" });
-    for (let isDone: boolean | null = null; isDone === null && !this.isOver; ) {
+    for (let isDone: boolean | null = null; isDone === null && !this.isOver;) {
       await operator.sleep(100);
       isDone = await operator.call(operator.anyMachine(), async (registryApi, caller) => {
         await registryApi.configure(apNamespace, "failing", "offer", caller);

@@ -112,7 +112,7 @@ export class JournalBackend implements OpenBackend {
       position += record.length;
     }
     const records: KeyAndValue[] = [];
-    for (const cursor = tables.cursor(new Uint8Array(0), null, false); cursor.next(); )
+    for (const cursor = tables.cursor(new Uint8Array(0), null, false); cursor.next();)
       records.push([cursor.key, cursor.value]);
     const damaged = damage(records);
     if (damaged === null) return false;
@@ -310,7 +310,7 @@ function encodeRecord(changes: Changes): Uint8Array {
 }
 
 function* recordsIn(journal: Uint8Array): Generator<Uint8Array> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const record = recordAt(journal, position);
     if (record === null) return;
     yield record;
@@ -331,7 +331,7 @@ function changesIn(record: Uint8Array): Changes {
   const view = viewOf(record);
   return {
     forEach(change) {
-      for (let at = headerBytes; at < record.length; ) {
+      for (let at = headerBytes; at < record.length;) {
         const keyEnd = at + 8 + view.getUint32(at);
         const valueBytes = view.getUint32(at + 4) - 1;
         const end = keyEnd + Math.max(0, valueBytes);

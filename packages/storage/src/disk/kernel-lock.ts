@@ -14,7 +14,7 @@ const garbledCodes = new Set<unknown>([11, 26]);
 
 /** Creates the file, or empties a garbled one. @throws DiskError `locked`, `io` */
 export async function lockFile(path: string): Promise<KernelLock> {
-  const sqlite = loadSqlite();
+  const sqlite = process.getBuiltinModule("node:sqlite");
   let database: DatabaseSync | null = null;
   try {
     database = new sqlite.DatabaseSync(path);
@@ -78,15 +78,4 @@ function renewable(database: DatabaseSync): KernelLock {
 
 function codeOf(error: unknown): unknown {
   return error instanceof Error && "errcode" in error ? error.errcode : null;
-}
-
-/** Node 22 warns on first use that the module is experimental. It is used only to open and lock an empty file. */
-function loadSqlite() {
-  const warnings = Object.getOwnPropertyDescriptor(process, "emitWarning");
-  process.emitWarning = () => undefined;
-  try {
-    return process.getBuiltinModule("node:sqlite");
-  } finally {
-    if (warnings !== undefined) Object.defineProperty(process, "emitWarning", warnings);
-  }
 }

@@ -24,7 +24,7 @@ class SparseBytes {
 
   read(buffer: Uint8Array, position: number): number {
     const bytes = Math.max(0, Math.min(buffer.length, this.size - position));
-    for (let done = 0; done < bytes; ) {
+    for (let done = 0; done < bytes;) {
       const at = position + done;
       const page = this.pages.get(Math.floor(at / pageBytes));
       const from = at % pageBytes;
@@ -37,7 +37,7 @@ class SparseBytes {
   }
 
   write(bytes: Uint8Array, position: number): void {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const at = position + done;
       const number = Math.floor(at / pageBytes);
       let page = this.pages.get(number);
@@ -332,7 +332,7 @@ function applySectors(
   keeps: (sector: number) => boolean,
 ): void {
   const first = Math.floor(position / sectorBytes);
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const sector = Math.floor((position + done) / sectorBytes);
     const end = Math.min(bytes.length, (sector + 1) * sectorBytes - position);
     if (keeps(sector - first)) image.write(bytes.subarray(done, end), position + done);

@@ -458,7 +458,7 @@ function sizeOfVolume(path: string): Omit<VolumeSize, "device"> {
   try {
     const stats: fs.StatsFs & { readonly frsize?: number } = fs.statfsSync(path);
     if (stats.blocks === 0) return { totalBytes: Infinity, freeBytes: Infinity };
-    // Blocks are counted in `frsize`, which Node 22 does not report. `bsize` is the preferred size of a transfer, and can be 256 times
+    // Blocks are counted in `frsize`, which Node 26.0 does not report. `bsize` is the preferred size of a transfer, and can be 256 times
     // as large on a FUSE mount, as in Docker Desktop.
     const blockBytes = stats.frsize || (stats.type === fuseType ? Math.min(stats.bsize, 4096) : stats.bsize);
     return { totalBytes: stats.blocks * blockBytes, freeBytes: stats.bavail * blockBytes };

@@ -110,7 +110,7 @@ export function* sliceBatch(
 ): Generator<Uint8Array, void> {
   let filled = 0;
   for (const piece of piecesOf(frame, parts)) {
-    for (let taken = 0; taken < piece.length; ) {
+    for (let taken = 0; taken < piece.length;) {
       const end = Math.min(piece.length, taken + room.length - filled);
       room.set(piece.subarray(taken, end), filled);
       filled += end - taken;
@@ -302,7 +302,7 @@ export function visitIntactRecords(
 ): void {
   const end = position + batchHeaderBytes + header.bodyBytes;
   const limit = Math.min(end, bytes.length);
-  for (let at = position + batchHeaderBytes; at < end; ) {
+  for (let at = position + batchHeaderBytes; at < end;) {
     const recordEnd = recordEndOf(view, at, limit);
     // The kind and the reserved bytes rule out nearly every position before a checksum is computed.
     const isLikely =

@@ -48,7 +48,7 @@ async function* scrubBatches(
   last: number,
 ): AsyncGenerator<number, void> {
   let offset = segmentHeaderBytes;
-  for (let sequence = first, wantedBytes = scrubStepBytes; sequence <= last; ) {
+  for (let sequence = first, wantedBytes = scrubStepBytes; sequence <= last;) {
     const bytes = await read(file, offset, wantedBytes);
     const view = viewOf(bytes);
     const isAtEnd = bytes.length < wantedBytes;

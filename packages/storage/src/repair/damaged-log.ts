@@ -150,7 +150,7 @@ export class DamagedLog {
         reader = await SnapshotFileReader.open(disk, joinPath(directory, name), this.logSeed);
         const { metadata } = reader;
         if (name !== snapshotName(metadata.index, metadata.term)) continue;
-        for (let offset = 0; offset < reader.trailer.totalBytes; ) {
+        for (let offset = 0; offset < reader.trailer.totalBytes;) {
           const chunk = await reader.read(offset, readBytes);
           offset += chunk.length;
           onChunk(metadata, chunk);

@@ -63,7 +63,7 @@ export async function readRun(
   const entry = (type: Entry["type"], itsTerm: number, index: number, data: Uint8Array): void => {
     if (itsTerm === term) found.set(index, makeEntry(type, term, index, data));
   };
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const header = decodeBatchHeader(view, bytes, at, extent.seed);
     if (header === null) break;
     visitIntactRecords(view, bytes, at, header, { reset: ignore, entry }, ignore);

@@ -145,7 +145,7 @@ class Scan implements RecordVisitor {
     const { written, size } = reader;
     const markedAt = end?.segmentId === id ? end.offset : 0;
     let position = segmentHeaderBytes;
-    for (let isInGap = false; position < written || position <= markedAt; ) {
+    for (let isInGap = false; position < written || position <= markedAt;) {
       // Zeros that reach the mark may have wiped out later batches too.
       const isAtMark =
         position === markedAt && (await reader.read(position - sectorBytes, sectorBytes)).some(isWritten);

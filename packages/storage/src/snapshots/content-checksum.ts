@@ -12,7 +12,7 @@ export class ContentChecksum {
   private blockCrc = 0;
 
   add(chunk: Uint8Array): void {
-    for (let from = 0; from < chunk.length; ) {
+    for (let from = 0; from < chunk.length;) {
       const filled = this.totalBytes % blockBytes;
       if (filled === 0) this.blockCrc = seedWith(0, this.totalBytes / blockBytes);
       const end = Math.min(chunk.length, from + blockBytes - filled);

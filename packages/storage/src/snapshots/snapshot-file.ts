@@ -115,7 +115,7 @@ export class SnapshotFileWriter {
 
   /** Adds content. */
   async write(chunk: Uint8Array): Promise<void> {
-    for (let taken = 0; taken < chunk.length; ) {
+    for (let taken = 0; taken < chunk.length;) {
       const part = Math.min(chunk.length - taken, blockBytes - this.filled);
       const at = this.gathered * wholeBlockBytes + blockHeadBytes + this.filled;
       if (at >= this.group.length) this.makeRoom();

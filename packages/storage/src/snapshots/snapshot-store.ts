@@ -273,7 +273,7 @@ export class SnapshotStore {
   }): AsyncGenerator<Uint8Array> {
     const reader = await this.open(snapshot);
     try {
-      for (let offset = 0; offset < reader.totalBytes; ) {
+      for (let offset = 0; offset < reader.totalBytes;) {
         const chunk = await reader.read(offset, chunkBytesMax);
         offset += chunk.length;
         yield chunk;
@@ -300,7 +300,7 @@ export class SnapshotStore {
     );
     if (reader === undefined) return;
     try {
-      for (let offset = 0; offset < reader.trailer.totalBytes; ) {
+      for (let offset = 0; offset < reader.trailer.totalBytes;) {
         const { length } = await reader.read(offset, chunkBytesMax);
         offset += length;
         yield length;

@@ -510,7 +510,7 @@ export class ConsistentNamespaces {
     authorize?: Authorize,
   ): Promise<Instance | BeatVerdict> {
     // A lease that has ended may have been replaced by an update of the TTL.
-    for (let ended = 0n; ; ) {
+    for (let ended = 0n; ;) {
       const leased = await this.current(namespace, id);
       if (leased === null) return beat.fence === null ? "unknown-instance" : "gone";
       const { instance, lease } = leased;

@@ -80,7 +80,7 @@ function* transactions(
   const writer = new ByteWriter({ capacityBytes: partBytesMin });
   // All parts share one buffer if the backend allows that: their garbage would otherwise add up to tens of megabytes.
   function* encodedParts(): Generator<Uint8Array, void, void> {
-    for (let isMore = true, cursor = walk(); isMore; ) {
+    for (let isMore = true, cursor = walk(); isMore;) {
       isMore = writePart(cursor, writer.reset());
       yield isCopied ? writer.view() : writer.copy();
     }

@@ -117,7 +117,7 @@ export function* encodeInSteps(command: Command, principal: Principal | null): S
   let end = 0;
   let turnEnd = copiedBytes;
   for (const piece of writer.takePieces()) {
-    for (let from = 0; from < piece.length; ) {
+    for (let from = 0; from < piece.length;) {
       if (end === turnEnd) {
         yield;
         turnEnd += copiedBytes;

@@ -91,7 +91,7 @@ class Estimate {
     const rowsMax = read !== null && read.limit > 0 ? read.limit : Number.POSITIVE_INFINITY;
     let bytes = 0;
     let cursor = new IndexCursor(this.reader().index, range, false, false);
-    for (let rows = 0; rows < rowsMax && cursor.next(); ) {
+    for (let rows = 0; rows < rowsMax && cursor.next();) {
       const more = ofRow(cursor.key, cursor.entry);
       bytes += more;
       if (more > 0) rows++;

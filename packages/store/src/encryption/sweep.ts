@@ -63,7 +63,7 @@ export function findUnswept(
     return { versions, counts, failure, next };
   };
   // Sequence numbers of another generation mean nothing in this one.
-  for (let next = from?.[0] === generation ? new ByteReader(from, 1).varint() : 1; ; ) {
+  for (let next = from?.[0] === generation ? new ByteReader(from, 1).varint() : 1; ;) {
     if (cost >= recordsMax) return portion(next);
     const record = reader.log.seek(next);
     if (record === null) return portion(null);

@@ -81,7 +81,7 @@ export class Compactor {
       this.debt -= paid.merged;
       if (pace.spend(index.mergeOldest() ? blockCost : 0.1)) yield;
     }
-    for (let next = versions.compactedBefore; next < end; ) {
+    for (let next = versions.compactedBefore; next < end;) {
       const doomed = new Float64Array(2 * Math.min(this.batchSize, end - next));
       let count = 0;
       while (next < end && count < this.batchSize) {
@@ -122,7 +122,7 @@ export class Compactor {
 
   private *remove(doomed: Float64Array): Steps<void> {
     const { pace } = this;
-    for (let at = 0; at < doomed.length; ) {
+    for (let at = 0; at < doomed.length;) {
       const { next, blocks } = this.versions.log.remove(doomed, at, pace.portion / blockCost);
       this.debt -= paid.removed * (next - at);
       at = next;
@@ -133,7 +133,7 @@ export class Compactor {
 
 /** `right` is the end of `all`. */
 function mergeInto(all: Float64Array, left: Float64Array, right: Float64Array): void {
-  for (let [inLeft, inRight] = [0, 0]; inLeft < left.length; ) {
+  for (let [inLeft, inRight] = [0, 0]; inLeft < left.length;) {
     const isRight = inRight < right.length && (right[inRight] as number) < (left[inLeft] as number);
     all[inLeft + inRight] = (isRight ? right[inRight++] : left[inLeft++]) as number;
   }

@@ -187,7 +187,7 @@ export class KeySpace implements ReadableKeys {
   /** Deletes the live keys of a range in the coming revision, a block of the index at a time. Returns how many they were. */
   *deleteMany({ low, high }: KeyRange, pace: Pace): Steps<number> {
     const before = this.changes;
-    for (let from: Uint8Array | null = low; from !== null; ) {
+    for (let from: Uint8Array | null = low; from !== null;) {
       const { cost, next } = this.versions.index.deleteInBlock({ low: from, high }, this.bury);
       from = next;
       if (from !== null && pace.spend(cost)) yield;

@@ -189,7 +189,7 @@ export class Lessor {
       this.detached = null;
     }
     for (const id of new BigUint64Array(ids).sort()) {
-      for (let from: Uint8Array | undefined = low; from !== undefined; ) {
+      for (let from: Uint8Array | undefined = low; from !== undefined;) {
         const keys = this.someKeys(id, from, writtenKeys, high);
         for (const key of keys) this.move(key, id, 0n);
         const last = keys[writtenKeys - 1];

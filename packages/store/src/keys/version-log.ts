@@ -158,7 +158,7 @@ export class VersionLog {
     const { links } = this.tables;
     let at = links.resultOf(sequence, floor);
     if (at !== notCached) return at;
-    for (at = sequence; at >= floor; ) {
+    for (at = sequence; at >= floor;) {
       const cached = links.follow(at, floor);
       this.searchCost += cached === notCached ? 1 : cachedLinkCost;
       at = cached === notCached ? followLinks(this.readLinks(at), floor) : cached;
@@ -180,7 +180,7 @@ export class VersionLog {
   /** Calls `visit` for the versions `[lo, hi)`, which must exist. It must not read this log. Throws `corrupt`. */
   scan(lo: number, hi: number, visit: (record: VersionRecord) => void): void {
     const { record } = this;
-    for (let sequence = lo; sequence < hi; ) {
+    for (let sequence = lo; sequence < hi;) {
       this.read(sequence);
       const block = this.blockAt(this.placeOf(sequence));
       for (let slot = slotOf(block, sequence); slot < block.count && sequence < hi; slot++, sequence++) {

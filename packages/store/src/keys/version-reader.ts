@@ -140,7 +140,7 @@ export class VersionReader {
     memory?: ValueMemory,
   ): Steps<void> {
     const costMax = Math.min(portionKeys, pace.portion);
-    for (let rest = range, isOver = false; !isOver; ) {
+    for (let rest = range, isOver = false; !isOver;) {
       let cost = 0;
       const walk = new VersionWalk(this, rest, revision, reverse, withValues, memory);
       while (cost < costMax && !isOver) {
@@ -192,7 +192,7 @@ export class VersionReader {
   private *countThen(range: KeyRange, revision: number, pace: Pace): Steps<number> {
     const { log } = this;
     let count = 0;
-    for (let cursor = new IndexCursor(this.index, range, false, true); cursor.nextEntry(); ) {
+    for (let cursor = new IndexCursor(this.index, range, false, true); cursor.nextEntry();) {
       const { entry } = cursor;
       const costBefore = log.searchCost;
       const isKnown = entry.modRevision <= revision || (isLive(entry) && entry.createRevision <= revision);
@@ -213,7 +213,7 @@ export class VersionReader {
   private *countBack(range: KeyRange, revision: number, pace: Pace): Steps<number> {
     const { log } = this;
     let count = this.count(range, newest);
-    for (let sequence = log.after(revision); ; ) {
+    for (let sequence = log.after(revision); ;) {
       const record = log.seek(sequence);
       if (record === null) return count;
       sequence = record.sequence + 1;

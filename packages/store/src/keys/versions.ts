@@ -156,7 +156,7 @@ export class Versions {
   private higherSkips(anchor: number, level: number): readonly number[] {
     if (level === 0) return noSkips;
     const skips: number[] = [];
-    for (let skip = anchor; skip !== 0 && skips.length < level; ) {
+    for (let skip = anchor; skip !== 0 && skips.length < level;) {
       const found = levelOf(skip);
       // The last skip of a version leads to a higher level than its own.
       if (found > skips.length + 1) skips.push(skip);

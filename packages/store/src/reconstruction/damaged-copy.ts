@@ -168,7 +168,7 @@ export class DamagedCopy {
   /** The sequence number of the first change from a revision on; null if that is unknown. */
   private startOf(revision: number): number | null {
     if (revision < this.meta.counters.compactRevision) return null;
-    for (let sequence = this.log.blockBelow(revision); ; ) {
+    for (let sequence = this.log.blockBelow(revision); ;) {
       const record = this.log.seek(sequence);
       if (record === "lost") return null;
       if (record === "end") return this.log.end;
@@ -181,7 +181,7 @@ export class DamagedCopy {
   private changes(first: number | null): CopyResponse {
     if (first === null) return nothing;
     const versions: FoundVersion[] = [];
-    for (const budget = new Budget(); !budget.isSpent; ) {
+    for (const budget = new Budget(); !budget.isSpent;) {
       const record = this.log.find(first + versions.length);
       if (record === null) break;
       const version = this.found(record);
@@ -200,7 +200,7 @@ export class DamagedCopy {
     const until = (next: Uint8Array): CopyResponse =>
       compareBytes(next, from) > 0 ? { ...nothing, versions, next } : nothing;
     const budget = new Budget();
-    for (let low: Uint8Array | null = from; low !== null; ) {
+    for (let low: Uint8Array | null = from; low !== null;) {
       const block: ReturnType<DamagedIndex["entriesFrom"]> = index.entriesFrom(low, below);
       if (block === null) return until(low);
       for (const { key, entry } of block.entries) {
@@ -233,7 +233,7 @@ export class DamagedCopy {
   private firstAfter(entry: IndexEntry, revision: number): VersionRecord | null {
     const { log } = this;
     let record = log.find(entry.sequence);
-    for (let candidate = record; candidate !== null; ) {
+    for (let candidate = record; candidate !== null;) {
       record = candidate;
       candidate = null;
       for (const sequence of [...record.higherSkips.toReversed(), record.anchor, record.previous]) {

@@ -41,7 +41,7 @@ export class DamagedIndex {
     if (unlessDamaged(() => index.load(header.indexPages)) === null) return null;
     const gaps: Gap[] = [];
     const pace = new Pace(portionKeys);
-    for (let sequence = header.mergedBefore; sequence < log.end; ) {
+    for (let sequence = header.mergedBefore; sequence < log.end;) {
       const record = log.find(sequence);
       if (record === null) {
         const revision = log.revisionBefore(sequence);

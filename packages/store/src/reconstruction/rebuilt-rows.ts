@@ -65,7 +65,7 @@ export class RebuiltRows {
   }
 
   private *addFrom(peer: Source): Exchange<void> {
-    for (let key: Uint8Array | null = noBytes; key !== null; ) {
+    for (let key: Uint8Array | null = noBytes; key !== null;) {
       const from: Uint8Array = key;
       const { rows, next } = yield* peer.request(copyRequest(RequestKind.rows, { key: from }));
       for (const row of rows)
@@ -82,7 +82,7 @@ export class RebuiltRows {
 
   private *attachKeys(index: KeyIndex): Exchange<void> {
     const { rows, generation } = this;
-    for (const cursor = new IndexCursor(index, { low: noBytes, high: null }, false, false); cursor.next(); ) {
+    for (const cursor = new IndexCursor(index, { low: noBytes, high: null }, false, false); cursor.next();) {
       const { lease } = cursor.entry;
       // An imported key may name a lease that does not exist.
       if (lease !== 0n && rows.get(leaseKey(generation, lease)) !== undefined)

@@ -59,7 +59,7 @@ export class RebuiltVersions {
   /** May also add a version that a change supersedes, if the index that lists it has missed that change. */
   private *addOldKeys(): Exchange<void> {
     const { revision, compactRevision: below } = this.meta.counters;
-    for (let key: Uint8Array | null = noBytes; key !== null; ) {
+    for (let key: Uint8Array | null = noBytes; key !== null;) {
       const from: Uint8Array = key;
       for (const source of this.sources) {
         const response = yield* source.request(
@@ -123,7 +123,7 @@ export class RebuiltVersions {
         return copyRequest(RequestKind.changesFrom, { revision: Math.max(0, compactRevision) });
       return copyRequest(RequestKind.changesAfter, { key: last.key, revision: last.modRevision });
     };
-    for (let before = -1; visited > before; ) {
+    for (let before = -1; visited > before;) {
       before = visited;
       for (const source of this.sources) {
         const { versions, number, isLast } = yield* source.request(requestFor(origins.get(source)));

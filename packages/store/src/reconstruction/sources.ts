@@ -81,7 +81,7 @@ export class PeerCopy {
 
   private *fetch(request: CopyRequest): Exchange<Uint8Array | null> {
     let response: Uint8Array | null = null;
-    for (let offset = 0; response === null || offset < response.length; ) {
+    for (let offset = 0; response === null || offset < response.length;) {
       const reply = yield { peer: this.peer, message: encodeRequest(request, offset) };
       const decoded = reply && unlessDamaged(() => decodePart(reply));
       if (decoded === null) return null;

@@ -109,7 +109,7 @@ class KvHasher {
   step(versionsMax: number): boolean {
     const { log } = this.reader;
     const costBefore = log.searchCost;
-    for (let spent = 0; spent + log.searchCost - costBefore < versionsMax; ) {
+    for (let spent = 0; spent + log.searchCost - costBefore < versionsMax;) {
       const cost = this.rest.length > 0 ? this.nextSlice() : this.nextVersion();
       if (cost === 0) return true;
       spent += cost;

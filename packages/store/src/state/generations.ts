@@ -64,7 +64,7 @@ export class Sweeper {
 
   /** Deletes up to `entriesMax` entries, fewer if they are large; true when nothing is left. */
   step(entriesMax: number): boolean {
-    for (let cost = 0; cost < entriesMax && !this.isDone; ) {
+    for (let cost = 0; cost < entriesMax && !this.isDone;) {
       const isBelow = (this.from[0] as number) < this.generation;
       if (this.from[0] === this.generation) this.from = Uint8Array.of(this.generation + 1);
       const cursor = this.buffer.cursor(this.from, isBelow ? Uint8Array.of(this.generation) : null);

@@ -106,7 +106,7 @@ export class HistoryExport {
 
   private *changes(): Generator<KeyValue, void, void> {
     const { reader, compactRevision } = this.state.keys;
-    for (let next = reader.log.after(compactRevision - 1); ; ) {
+    for (let next = reader.log.after(compactRevision - 1); ;) {
       const record = reader.log.seek(next);
       if (record === null) return;
       next = record.sequence + 1;

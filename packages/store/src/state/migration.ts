@@ -99,7 +99,7 @@ export class Migration {
 
   /** Converts about `recordsMax` records into the buffer, which the caller commits. True when the target is complete. */
   step(recordsMax: number): boolean {
-    for (let cost = 0; cost < recordsMax; ) {
+    for (let cost = 0; cost < recordsMax;) {
       const pass = this.passes[this.pass];
       if (pass === undefined) return this.finish();
       const cursor = this.backend.cursor(this.from.length === 0 ? pass.low : this.from, pass.high, false);

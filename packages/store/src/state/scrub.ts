@@ -13,7 +13,7 @@ const stepRecords = 500;
 export function* scrubRecords(
   current: () => { readonly view: BackendView; readonly generation: number } | null,
 ): Generator<number, void> {
-  for (let from: Uint8Array | null = Uint8Array.of(0); from !== null; ) {
+  for (let from: Uint8Array | null = Uint8Array.of(0); from !== null;) {
     const state = current();
     if (state === null) return;
     const { view, generation } = state;

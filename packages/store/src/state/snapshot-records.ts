@@ -162,7 +162,7 @@ function* history(
 
 function* changes(out: RecordWriter, { reader: { log }, compactRevision }: ReadableKeys): Steps<void> {
   let [revision, number] = [0, 0];
-  for (let next = log.after(compactRevision - 1); ; ) {
+  for (let next = log.after(compactRevision - 1); ;) {
     const record = log.seek(next);
     if (record === null) return;
     next = record.sequence + 1;

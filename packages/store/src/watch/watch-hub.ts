@@ -437,7 +437,7 @@ export class WatchHub {
       for (const watcher of pass.watchers) if (this.isCompacted(watcher)) this.fallBehind(watcher, 0);
     try {
       let next = pass.nextSequence;
-      for (let revisions = 0; pass.watchers.size > 0 && pass.revision <= revision; ) {
+      for (let revisions = 0; pass.watchers.size > 0 && pass.revision <= revision;) {
         next ||= reader.log.after(pass.revision - 1);
         const record = reader.log.seek(next);
         if (record !== null && record.modRevision <= pass.revision) {
@@ -502,7 +502,7 @@ export class WatchHub {
   /** Merges a pass with those that it has reached, from a revision on. The smaller of two moves. */
   private merge(first: WatchGroup, fromRevision: number, work: Work): WatchGroup {
     const { revision } = first;
-    for (let pass = first; ; ) {
+    for (let pass = first; ;) {
       const other = this.passes.between(fromRevision, revision);
       if (other === null) return pass;
       this.passes.remove(other);

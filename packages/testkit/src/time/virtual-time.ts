@@ -127,7 +127,7 @@ export class VirtualTime {
 
   /** Runs some entries; null: there are more. */
   private runSlice(untilUs: number, isDone: () => boolean, drain = drainPromises): boolean | null {
-    for (let count = 0; count < sliceEntries; ) {
+    for (let count = 0; count < sliceEntries;) {
       if (isDone()) return true;
       const next = this.take(untilUs);
       if (next === null) {

@@ -36,7 +36,7 @@ export function readDer(bytes: Buffer, at = 0): Der {
 
 /** The children of a constructed value. @throws RangeError */
 export function* partsOf({ content }: Pick<Der, "content">): Generator<Der, undefined> {
-  for (let at = 0; at < content.length; ) {
+  for (let at = 0; at < content.length;) {
     const part = readDer(content, at);
     yield part;
     at += part.bytes.length;

@@ -48,7 +48,7 @@ export async function keepSelfSigned(
   );
   try {
     await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
-    await replace(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }).toString(), 0o600);
+    await replace(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }), 0o600);
     await replace(certFile, cert, 0o644);
   } catch (error) {
     throw new Error(`cannot create a certificate at ${certFile}: ${errorMessage(error)}`, { cause: error });

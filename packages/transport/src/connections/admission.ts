@@ -110,8 +110,7 @@ export type AdmissionPolicy = {
 
 /** The decision. */
 export type Admission =
-  | { readonly admitted: true; readonly version: number }
-  | ({ readonly admitted: false } & Objection);
+  { readonly admitted: true; readonly version: number } | ({ readonly admitted: false } & Objection);
 
 export type Objection = Pick<Refused, "detail" | "code"> & { readonly cause: RefusalCauseName };
 

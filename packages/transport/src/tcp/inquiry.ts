@@ -201,8 +201,7 @@ function causeOf({ cause }: Refused): RefusalCauseName | null {
 
 /** The outcome of an inquiry. */
 export type InquiryOutcome =
-  | { readonly ok: true; readonly bytes: Uint8Array }
-  | ({ readonly ok: false } & Objection);
+  { readonly ok: true; readonly bytes: Uint8Array } | ({ readonly ok: false } & Objection);
 
 const secondMs = 1000;
 

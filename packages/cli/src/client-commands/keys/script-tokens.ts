@@ -41,7 +41,7 @@ export type QuotedText = { readonly text: string; readonly end: number };
 export function readQuoted(line: string, start: number): QuotedText {
   const mark = line[start] ?? "";
   let text = "";
-  for (let at = start + 1; at < line.length; ) {
+  for (let at = start + 1; at < line.length;) {
     const character = line[at] ?? "";
     if (character === mark) return { text, end: at + 1 };
     if (character !== "\\" || mark !== '"') {
@@ -75,7 +75,7 @@ const space = /[ \t-\r]/;
  */
 export function splitTokens(line: string): string[] {
   const words: string[] = [];
-  for (let at = 0; at < line.length; ) {
+  for (let at = 0; at < line.length;) {
     const character = line[at] ?? "";
     if (space.test(character)) {
       at += 1;

@@ -201,7 +201,7 @@ async function reportPort(
   first: PortReport,
   signal: AbortSignal,
 ): Promise<void> {
-  for (let last = first; message.port !== 0; ) {
+  for (let last = first; message.port !== 0;) {
     const waitMs = Math.min(ttlMs / 3, last.health === "passing" ? ttlMs : closedPortProbeMs);
     await wait(waitMs, undefined, { signal }).catch(() => undefined);
     if (signal.aborted) return;

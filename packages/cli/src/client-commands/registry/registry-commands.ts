@@ -111,7 +111,7 @@ async function drain(
   let waitsFor: readonly string[] = [];
   const over = new AbortController();
   const draw = async (): Promise<void> => {
-    for (let fence = 0; !over.signal.aborted; ) {
+    for (let fence = 0; !over.signal.aborted;) {
       // The callers that have not confirmed yet. The fence keeps these polls from draining a successor.
       const poll = await registry.drain(id, 1, over.signal, fence);
       if (!poll.known) return;

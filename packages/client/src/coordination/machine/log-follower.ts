@@ -146,7 +146,7 @@ export class LogFollower {
     const { context } = this;
     const { clock, random, watches } = context.coordinator;
     const { prefix, serving } = context;
-    for (let failures = 0; !serving.aborted; ) {
+    for (let failures = 0; !serving.aborted;) {
       let watch: Watch | null = null;
       try {
         watch = new Watch(watches, {

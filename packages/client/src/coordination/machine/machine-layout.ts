@@ -85,8 +85,7 @@ export type ReplicaRecord = {
 
 /** What the replicas' digests say about the checkpoint of an epoch. `disputed`: all have reported, and no digest has a majority. */
 export type Agreement =
-  | { readonly kind: "pending" | "disputed" }
-  | { readonly kind: "agreed"; readonly digest: string };
+  { readonly kind: "pending" | "disputed" } | { readonly kind: "agreed"; readonly digest: string };
 
 /** The prefix of an epoch's batches, after a machine's prefix. */
 export function epochPrefix(epoch: number): string {

@@ -174,7 +174,7 @@ export class Proposer {
     const { context } = this;
     const { clock, random } = context.coordinator;
     this.isWorking = true;
-    for (let failures = 0; !this.isIdle; ) {
+    for (let failures = 0; !this.isIdle;) {
       // The callers whose commands have just ended propose their next ones meanwhile.
       await context.nextIteration();
       try {

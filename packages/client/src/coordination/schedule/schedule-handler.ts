@@ -170,7 +170,7 @@ export class ScheduleHandler implements AsyncDisposable {
   private async run(): Promise<void> {
     const { coordinator, listing, subject } = this;
     const { signal } = this.closing;
-    for (let failures = 0, reported = ""; !signal.aborted; ) {
+    for (let failures = 0, reported = ""; !signal.aborted;) {
       const { candidate } = listing;
       try {
         await this.advance();

@@ -252,7 +252,7 @@ export class ScheduleRunner {
   private async run(): Promise<void> {
     const { closed } = this;
     const { coordinator, subject, listing } = this.deps;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       await this.hub.admit(this.claims?.hasUnseen === true || (this.runs.size === 0 && this.rank === 0));
       if (closed.aborted) return;
       const { candidate } = listing;

@@ -130,7 +130,7 @@ function cronOf(expression: string, timezone: string): Cron {
 /** Keeps the slots on the days that are one of `counts` days before the last of their month. */
 function onDaysBeforeLast(calculate: Calculation, counts: readonly number[], timezone: string): Calculation {
   return (afterMs) => {
-    for (let slot = calculate(afterMs); slot !== null && slot - afterMs < searchMsMax; ) {
+    for (let slot = calculate(afterMs); slot !== null && slot - afterMs < searchMsMax;) {
       const localMs = slot + (timezone === "UTC" ? 0 : offsetMs(offsetFormat(timezone), slot));
       const day = new Date(localMs);
       const lastDay = new Date(Date.UTC(day.getUTCFullYear(), day.getUTCMonth() + 1, 0));

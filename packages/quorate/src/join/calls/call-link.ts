@@ -63,9 +63,7 @@ export type Note = {
 export type Report = Pick<Note, "sample" | "endedTag">;
 
 export type LinkMessage =
-  | CallRequest
-  | CallResponse
-  | { readonly kind: "note"; readonly id: 0; readonly note: Note };
+  CallRequest | CallResponse | { readonly kind: "note"; readonly id: 0; readonly note: Note };
 
 const kinds = ["note", "start", "message", "consumed", "end", "cancel", "status"] as const;
 const lengthBytes = 4;

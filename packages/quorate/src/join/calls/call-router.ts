@@ -84,7 +84,7 @@ export class CallRouter {
     this.drop(destination, ({ state }) => state === "open");
     const { signal } = new AbortController();
     const isBusy = (): boolean => this.calls.values().some((call) => call.destination === destination);
-    for (const endMs = this.clock.now() + retirementMs; isBusy() && this.clock.now() < endMs; )
+    for (const endMs = this.clock.now() + retirementMs; isBusy() && this.clock.now() < endMs;)
       await pause(this.clock, 5, signal);
     this.drop(destination);
   }

@@ -72,7 +72,7 @@ export async function runClient(
     const listed = (await Promise.all(names.map((name) => resolveName(name, port).catch(() => [])))).flat();
     // Clients begin at different members.
     let addresses: readonly string[] = [...listed.splice(host.random.below(listed.length || 1)), ...listed];
-    for (let reported = ""; !signal.aborted; ) {
+    for (let reported = ""; !signal.aborted;) {
       await role.act(addresses, discovery.openTunnel);
       await pause(systemClock, pollEveryMs, signal);
       addresses = role.members;

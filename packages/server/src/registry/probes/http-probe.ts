@@ -4,6 +4,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
 import type { Health, Probe } from "@quorate/registry";
 import type { ProbeDialer } from "./probe-dialer.ts";
 import { ProbeError, type ProbeOutcome, userAgent } from "./probe-outcome.ts";
@@ -80,8 +81,9 @@ function compose(url: URL, { method, headers, body }: ProbeRequest, socket: Sock
       // Scripts behind inetd end lines with a bare LF. Leniency is safe, because the connection carries one response.
       insecureHTTPParser: true,
       maxHeaderSize: headerBytesMax,
-      // Without an agent there is neither a connection that is kept nor a proxy.
-      createConnection: () => socket,
+      // Without an agent there is neither a connection that is kept nor a proxy. Node drops a bare socket that already has data,
+      // but such scripts respond without waiting for the request.
+      createConnection: () => Duplex.from({ readable: socket, writable: socket }),
     });
   } catch (error) {
     throw new ProbeError(`the request cannot be made: ${(error as Error).message}`);

@@ -86,7 +86,7 @@ export const wearyDisks: Flavour = {
     const members = random.pick([3, 3, 5]);
     const names = ["a", "b", "c", "d", "e"].slice(0, members);
     const faults: Timed[] = [];
-    for (let atMs = 1000 + random.below(5000); atMs < plan.safetyMs; ) {
+    for (let atMs = 1000 + random.below(5000); atMs < plan.safetyMs;) {
       const lastsMs = random.between(5000, 25_000);
       const selector = random.pick<Selector>([
         { mode: "all" },

@@ -37,7 +37,7 @@ export const registryPartitions: Flavour = {
       const selector = { mode: "x-names", value: [ahead] } as const;
       faults.push({ atMs: 0, durationMs: null, selector, kind: "time-offset", offsetMs });
     }
-    for (let atMs = 3000 + random.below(3000); ; ) {
+    for (let atMs = 3000 + random.below(3000); ;) {
       // A member that receives no heartbeats at all waits twice as long.
       const untilMs = atMs + wakesMs + 2 * ttlMs + random.between(1000, 5000);
       if (untilMs + calmMs > plan.safetyMs) break;

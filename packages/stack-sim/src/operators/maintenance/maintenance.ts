@@ -86,7 +86,7 @@ async function undoLateEffects(
   let isOver = false;
   const finish = (): void => void (isOver = true);
   tasks.then(finish, finish);
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     await round.sleep(200);
     isLast = isOver;
     if (round.isActive || late.size === 0) continue;

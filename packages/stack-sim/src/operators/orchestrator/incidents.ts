@@ -264,6 +264,6 @@ async function crashLoop(deployment: Deployment, first: Pod, keepsDirectory: boo
 }
 
 async function untilReadyOrLate({ round, work }: Deployment, pod: Pod): Promise<void> {
-  for (const endMs = round.nowMs + 5000; !pod.isReady && round.nowMs < endMs; ) await round.sleep(20);
+  for (const endMs = round.nowMs + 5000; !pod.isReady && round.nowMs < endMs;) await round.sleep(20);
   if (pod.isReady) work.begin(pod);
 }

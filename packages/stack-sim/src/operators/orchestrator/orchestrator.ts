@@ -23,7 +23,7 @@ export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<
   async "max-unavailable"(deployment) {
     const { random } = deployment.round;
     if (deployment.serving.length === 1) await deployment.start(1);
-    for (const old = deployment.serving; old.length > 0; ) {
+    for (const old = deployment.serving; old.length > 0;) {
       const batch = old.splice(0, random.between(1, deployment.serving.length - 1));
       const stopping = deployment.stop(batch);
       if (random.chance(500_000)) await stopping;

@@ -122,7 +122,7 @@ export const consulCatalogWorkload: Workload = {
     const seen = new Map<View, string>();
     const follow = async (view: View): Promise<never> => {
       const client = new ConsulClient(round, application);
-      for (let index = 0; ; ) {
+      for (let index = 0; ;) {
         const reply = await client.send(`GET /v1/${view.path}&index=${index}&wait=5m`, {
           timeoutMs: 600_000,
         });

@@ -82,7 +82,7 @@ async function finishHistory({ round, one, other }: Stage, history: History): Pr
 
 async function checkParked(round: Round, parked: readonly ParkedQuery[], marker: string): Promise<void> {
   await perform(round, ({ one }) => one.served(`PUT /v1/kv/${marker}`));
-  for (const endMs = round.nowMs + patienceMs; ; ) {
+  for (const endMs = round.nowMs + patienceMs; ;) {
     await round.sleep(200);
     const waiting = parked.filter(({ isWoken, client }) => !isWoken && client.machine.isEnabled);
     if (waiting.length === 0) return;

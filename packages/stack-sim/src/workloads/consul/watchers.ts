@@ -56,7 +56,7 @@ export class ParkedQuery {
   }
 
   async run(key: string): Promise<void> {
-    for (let index = 0; !this.isStopped && !this.isWoken; ) {
+    for (let index = 0; !this.isStopped && !this.isWoken;) {
       const reply = await this.client.send(`GET /v1/kv/${key}?stale&index=${index}&wait=10m`, {
         timeoutMs: 700_000,
       });

@@ -47,7 +47,7 @@ export class HoldLedger {
     const { replica } = work;
     this.works.begin(work, weight);
     const grant = this.record(replica, hold, weight);
-    for (let leftMs = durationMs; ; ) {
+    for (let leftMs = durationMs; ;) {
       try {
         hold.throwIfLost();
       } catch {

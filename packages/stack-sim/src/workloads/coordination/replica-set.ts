@@ -17,7 +17,7 @@ export async function runReplicas(
   const checked = Promise.withResolvers<void>();
   let started = 0;
   const supervise = async (): Promise<void> => {
-    for (let survives = false; !survives; ) {
+    for (let survives = false; !survives;) {
       const replica = new Replica(round, `r${++started}`, wall);
       const endReplica = async (): Promise<void> => {
         survives = await replica.sufferFaults();

@@ -172,7 +172,7 @@ export class Ledger {
     };
     const request = async (): Promise<void> => {
       // A request is lost with its stream, so it is repeated.
-      for (const endMs = round.nowMs + catchUpMsMax; !isOver && !round.isRolledBack; ) {
+      for (const endMs = round.nowMs + catchUpMsMax; !isOver && !round.isRolledBack;) {
         if (round.nowMs > endMs) return this.fail("XW6", `no progress is reported for revision ${revision}`);
         client.requestWatchProgress();
         await round.sleep(pollMs);

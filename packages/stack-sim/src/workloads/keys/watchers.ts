@@ -149,7 +149,7 @@ export class Watcher {
     const { key, rangeEnd, prevKv, noPut, noDelete } = request;
     const filters = [...(noPut ? [FilterType.NOPUT] : []), ...(noDelete ? [FilterType.NODELETE] : [])];
     const fields = { key, rangeEnd, prevKv, filters, progressNotify: true, watchId: 7n };
-    for (let next = request.startRevision; !signal.aborted; ) {
+    for (let next = request.startRevision; !signal.aborted;) {
       const wire = WatchCreateRequest.create({ ...fields, startRevision: next });
       for await (const response of this.client.watchResponses(wire, { signal })) {
         const { canceled, compactRevision, cancelReason, watchId, fragment } = response;

@@ -67,7 +67,7 @@ async function besideProgram(round: Round, user: VolumeUser): Promise<void> {
   const load = Promise.all(Array.from({ length: 2 }, write));
   // A full member's reserve ends while it follows a majority that keeps writing.
   const spent = new Set<ServerMachine>();
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     await round.think(random.below(Math.ceil(round.activeMs / 2)));
     const full = pickMachines(round);
     const healthy = machines.filter((machine) => !full.includes(machine));
