@@ -196,6 +196,32 @@ export function snapshotTests(test: Test): void {
     ]);
   });
 
+  for (const id of ["snapshot-1", "snapshot-2"])
+    test(`${id} of a later term ends the transfer of a frozen leader`, async (network) => {
+      const content = contentOf(3_000_000);
+      const [frozen, source, sink] = [new MemorySource(content), new MemorySource(content), new MemorySink()];
+      const thawed = Promise.withResolvers<void>();
+      frozen.beforeRead = async (offset) => (offset > 0 ? thawed.promise : undefined);
+      source.id = id;
+      const one = await network.add(1, { source: frozen });
+      const two = await network.add(2, { sink });
+      const three = await network.add(3, { source });
+      await introduce(network, one, two, three);
+      try {
+        one.transport.send([snapshotMessage(1, 2)]);
+        await network.settle(() => frozen.reads.length > 1 && sink.openWriters === 1);
+        const later = { ...snapshotMessage(3, 2), term: 8 };
+        three.transport.send([later]);
+        await network.settle(() => three.snapshotResults.length === 1);
+        assert.deepEqual(three.snapshotResults, [{ peer: 2, ok: true }]);
+        assert.deepEqual(two.messages, [later]);
+        assert.equal(Buffer.compare(sink.complete.get(id) ?? new Uint8Array(0), content), 0);
+        assert.equal(sink.openWriters, 0);
+      } finally {
+        thawed.resolve();
+      }
+    });
+
   test("a snapshot without content is complete at once", async (network) => {
     const sink = new MemorySink();
     const [one, two] = await pair(network, { source: new MemorySource(new Uint8Array(0)), sink });

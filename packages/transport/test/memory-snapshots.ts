@@ -29,6 +29,8 @@ export class MemorySource implements SnapshotSource {
   readonly content: Uint8Array;
   /** Where reads began, in order. */
   readonly reads: number[] = [];
+  /** Called before every read: a test may freeze the sender here. */
+  beforeRead: (offset: number) => Promise<void> = async () => {};
   opened = 0;
   closed = 0;
 
@@ -45,6 +47,7 @@ export class MemorySource implements SnapshotSource {
       checksum: this.checksum,
       read: async (offset, bytesMax) => {
         this.reads.push(offset);
+        await this.beforeRead(offset);
         return this.content.slice(offset, offset + bytesMax);
       },
       close: async () => {

@@ -75,10 +75,10 @@ export class MemoryTransport implements Transport, LinkReceiver {
   private readonly peersById: Map<NodeId, MemoryPeer> = new Map();
   private readonly tombstones: Set<NodeId>;
   private readonly unreachable: Set<NodeId> = new Set();
-  /** Each aborts one incoming snapshot transfer. */
-  private readonly incoming: Set<() => void> = new Set();
+  /** What aborts each incoming snapshot transfer, and its sender. */
+  private readonly incoming: Map<() => void, MemoryTransport> = new Map();
   /** The receivers' writers of the snapshots that this end is sending. */
-  private readonly outgoing: Set<SnapshotWriter> = new Set();
+  private readonly outgoing: Map<SnapshotWriter, Message> = new Map();
   private handlers: TransportHandlers | null = null;
   private cancelTick: CancelTimer = () => {};
   /** Null unless the member rests. */
@@ -210,7 +210,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
     this.requests.failAll("the transport was closed");
     this.endIncoming();
     // A source that is waiting for its disk does not settle when its process exits, but the connection closes.
-    for (const writer of this.outgoing) writer.close().catch(() => {});
+    for (const writer of this.outgoing.keys()) writer.close().catch(() => {});
     this.outgoing.clear();
     this.onClosed();
   }
@@ -273,8 +273,9 @@ export class MemoryTransport implements Transport, LinkReceiver {
     let ok = false;
     const cut = Promise.withResolvers<boolean>();
     const end = (): void => cut.resolve(false);
-    receiver.incoming.add(end);
+    receiver.incoming.set(end, this);
     try {
+      for (const writer of receiver.takeOutdatedWriters(message.term)) await writer.close();
       const source = this.handlers?.snapshotSource ?? null;
       const sink = receiver.handlers?.snapshotSink ?? null;
       const poured = streamSnapshot(message, source, sink, {
@@ -299,8 +300,17 @@ export class MemoryTransport implements Transport, LinkReceiver {
     this.handlers?.onSnapshotResult(envelope.to, ok);
   }
 
+  /** Takes this end's writers away from the senders of earlier terms, which may be frozen. */
+  private takeOutdatedWriters(term: number): SnapshotWriter[] {
+    const taken: SnapshotWriter[] = [];
+    for (const { outgoing } of this.incoming.values())
+      for (const [writer, message] of outgoing)
+        if (message.to === this.self && message.term < term && outgoing.delete(writer)) taken.push(writer);
+    return taken;
+  }
+
   private endIncoming(): void {
-    for (const end of this.incoming) end();
+    for (const end of this.incoming.keys()) end();
   }
 
   private complete(from: NodeId, payload: Uint8Array): void {
@@ -498,7 +508,7 @@ type StreamOptions = {
   /** No chunk goes beyond this byte. */
   readonly cutAtBytes: number;
   /** Holds the writer while the stream waits for the source. Whoever takes it out closes it. */
-  readonly writers: Set<SnapshotWriter>;
+  readonly writers: Map<SnapshotWriter, Message>;
   isSenderClosed(): boolean;
   /** Called with the stored size after every chunk; returning false breaks the stream there. */
   goesOn(storedBytes: number, totalBytes: number): boolean;
@@ -528,7 +538,7 @@ async function streamSnapshot(
         if (endBytes > stored) {
           if (options.isSenderClosed()) return false;
           let bytes: Uint8Array;
-          options.writers.add(writer);
+          options.writers.set(writer, message);
           try {
             bytes = await reader.read(stored, endBytes - stored);
           } finally {

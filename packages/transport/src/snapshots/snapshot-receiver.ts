@@ -25,15 +25,17 @@ import { Waker } from "./waker.ts";
  */
 const storedBytesMax = 256 * 1024;
 
-/** Tracks incoming transfers: limits their number, and allows one per snapshot ID. */
+/** An incoming transfer. `term` is its sender's. */
+type Transfer = { readonly receiver: SnapshotReceiver; readonly term: number; readonly ended: Promise<void> };
+
+/** Tracks incoming transfers: limits their number, allows one per snapshot ID, and ends those of deposed leaders. */
 export class SnapshotReceivers {
   private readonly environment: Environment;
   private readonly sink: SnapshotSink | null;
   /** Receives the message of a completely stored snapshot, which the transport validates and delivers. */
   private readonly onComplete: (peer: NodeId, message: Message) => void;
   /** By snapshot id, until its writer is closed. */
-  private readonly open: Map<string, { readonly receiver: SnapshotReceiver; readonly ended: Promise<void> }> =
-    new Map();
+  private readonly open: Map<string, Transfer> = new Map();
   private underWay = 0;
   private closed = false;
 
@@ -65,6 +67,11 @@ export class SnapshotReceivers {
     const { peer } = receiver.connection.identity;
     const before = this.open.get(offer.id);
     if (this.sink === null) return receiver.refuse("this member does not accept snapshots");
+    const { term } = offer.message;
+    // A frozen leader keeps its connection open, and with it the sink's file and room.
+    const outdated = [...this.open.values()].filter((transfer) => transfer.term < term);
+    for (const transfer of outdated)
+      transfer.receiver.connection.close("superseded", "the leader of a later term sends a snapshot");
     if (before !== undefined && !before.receiver.connection.isClosed) {
       return receiver.refuse("another peer is already sending this snapshot");
     }
@@ -73,7 +80,7 @@ export class SnapshotReceivers {
     }
     this.underWay++;
     const sink = this.sink;
-    const ended = (before?.ended ?? Promise.resolve())
+    const ended = Promise.all([before, ...outdated].map(async (transfer) => transfer?.ended))
       .then(() => receiver.receive(sink, offer, this.environment))
       .then(
         (complete) => {
@@ -82,7 +89,7 @@ export class SnapshotReceivers {
         },
         (error: unknown) => this.fail(receiver, error),
       );
-    this.open.set(offer.id, { receiver, ended });
+    this.open.set(offer.id, { receiver, term, ended });
     await ended;
     this.underWay--;
     if (this.open.get(offer.id)?.receiver === receiver) this.open.delete(offer.id);
