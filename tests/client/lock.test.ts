@@ -285,6 +285,20 @@ onBothServers("locks and elections", {}, (start) => {
     await client.delete(key);
   });
 
+  test("a guard fails after the release, although the key could not be deleted yet", async (context) => {
+    const proxy = new Proxy(cluster.endpoints[0] as string);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    await using cutOff = await connect({ endpoints: [proxy.url] });
+    const lock = await cutOff.lock("released", { ttlSeconds: 60 });
+    await proxy.stop();
+    const releasing = lock.release();
+    assert.notEqual(await client.get(lock.key), null);
+    assert.equal((await lock.guard(client.txn()).do(op.put("late", "")).commit()).succeeded, false);
+    await proxy.start();
+    await releasing;
+  });
+
   test("an election has one leader, which observers see", async () => {
     const seen: (string | null)[] = [];
     const enough = Promise.withResolvers<void>();

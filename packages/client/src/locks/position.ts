@@ -35,7 +35,7 @@ export type QueuePosition = AsyncDisposable & {
   isHeld(): boolean;
   /** Throws ClientError `lease-lost` if the hold has ended. */
   throwIfLost(): void;
-  /** Returns the transaction with {@link held} added to its conditions. */
+  /** Returns the transaction with {@link held} added to its conditions. After the release, it returns one that fails. */
   guard<Then extends readonly Operation<unknown>[], Else extends readonly Operation<unknown>[]>(
     txn: Txn<Then, Else>,
   ): Txn<Then, Else>;
@@ -76,6 +76,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   const { signal } = ended;
   let exposed: Lease | null = null;
   let isWatching = false;
+  let isReleased = false;
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
@@ -85,6 +86,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
       );
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
+    isReleased = true;
     ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
     return queueKey.remove(options);
   };
@@ -111,7 +113,8 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
     throwIfLost: () => {
       if (!isHeld()) throw toClientError(signal.reason);
     },
-    guard: (txn) => txn.if(held),
+    // The key outlasts a release that has failed, or that has found the lease lost.
+    guard: (txn) => txn.if(isReleased ? compare.createRevision(key).lessThan(0) : held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
   Object.defineProperty(plain, readLease, { value: expose, configurable: true });
