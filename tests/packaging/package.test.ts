@@ -435,21 +435,22 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "\n");
   });
 
-  test(`on Node ${oldest}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
-    writeFileSync(join(folder, "program.js"), counter);
-    const node = oldestNode();
-    assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${oldest}`));
-    // Each run gets its own directory, so that it cannot see an earlier run's files.
-    const cwd = mkdtempSync(join(folder, "run-"));
-    const command = [node, join(folder, "node_modules/.bin/quorate")];
-    await useCommand(cwd, command, command);
-    const ports = (await freePorts(3)).map(String);
-    const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
-    assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
-    assert.equal(stderr, "");
-    const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
-    await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
-  });
+  for (const version of [oldest, process.versions.node])
+    test(`on Node ${version}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
+      writeFileSync(join(folder, "program.js"), counter);
+      const node = version === oldest ? oldestNode() : process.execPath;
+      assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${version}`));
+      // Each run gets its own directory, so that it cannot see an earlier run's files.
+      const cwd = mkdtempSync(join(folder, "run-"));
+      const command = [node, join(folder, "node_modules/.bin/quorate")];
+      await useCommand(cwd, command, command);
+      const ports = (await freePorts(3)).map(String);
+      const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
+      assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
+      assert.equal(stderr, "");
+      const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
+      await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
+    });
 
   test("npx runs the packed file without an installation", { skip: isShort }, () => {
     const npx = ["npx", "--yes", `--package=${tarball}`, "quorate"];

@@ -156,7 +156,7 @@ describe("a filter", () => {
   });
 
   it("rejects a pattern that is too expensive to compile, and works afterwards", () => {
-    for (const source of ["a{1000}".repeat(1000), "(?i)[B-\\x{1e942}]".repeat(3000)])
+    for (const source of ["a{1000}".repeat(1000), "(?i)[B-\\x{1e942}]".repeat(60_000)])
       assert.throws(() => new Filter(`ID matches \`${source}\``, shape), /takes too long|too large/);
     assert.ok(isKept("ID matches `(?i)^\\pL+-[B-Z1]$`"));
   });

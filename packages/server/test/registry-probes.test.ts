@@ -273,6 +273,17 @@ describe("probes of an unresponsive instance", () => {
     }
   });
 
+  test("a check may ask to keep the connection alive", async () => {
+    const closed = Promise.withResolvers<unknown>();
+    const port = await serveHttp((request, response) => {
+      request.socket.once("close", closed.resolve);
+      response.end("fine");
+    });
+    const probe = { ...http(`http://127.0.0.1:${port}/`), headers: { Connection: ["keep-alive"] } };
+    assert.equal((await look(probe)).status, "passing");
+    await closed.promise;
+  });
+
   test("a response that does not wait for the request counts", async () => {
     const port = await listen(
       createTcpServer((socket) => socket.resume().end("HTTP/1.1 200 OK\r\n\r\nsynced")),

@@ -58,7 +58,7 @@ export async function campaign(
   const proclaim = async (next: Bytes, callOptions: CallOptions = {}): Promise<void> => {
     const txn = position.guard(beginTxn(deps.caller)).do(op.put(position.key, next, { keepLease: true }));
     const { succeeded } = await txn.commit(callOptions);
-    if (!succeeded) throw new ClientError("not-elected", "the leadership is lost: its key is gone");
+    if (!succeeded) throw new ClientError("not-elected", "the leadership is lost, or was given up");
   };
   // Spreading would read `lease`.
   return Object.assign(position, { proclaim, resign: () => leave() });

@@ -29,7 +29,7 @@ export type QueuePosition = AsyncDisposable & {
   readonly lease: Lease;
   /** Aborted when the hold was released or may have been lost. The reason is a ClientError. */
   readonly signal: AbortSignal;
-  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold lasts. */
+  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold's key exists. */
   readonly held: Compare;
   /** Whether the hold still lasts, as far as this process can know. The result stays correct after a pause of the process. */
   isHeld(): boolean;

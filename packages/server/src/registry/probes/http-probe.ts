@@ -81,13 +81,20 @@ function compose(url: URL, { method, headers, body }: ProbeRequest, socket: Sock
       // Scripts behind inetd end lines with a bare LF. Leniency is safe, because the connection carries one response.
       insecureHTTPParser: true,
       maxHeaderSize: headerBytesMax,
-      // Without an agent there is neither a connection that is kept nor a proxy. Node drops a bare socket that already has data,
-      // but such scripts respond without waiting for the request.
-      createConnection: () => Duplex.from({ readable: socket, writable: socket }),
+      // Without an agent there is neither a connection that is kept nor a proxy.
+      createConnection: () => wrap(socket),
     });
   } catch (error) {
     throw new ProbeError(`the request cannot be made: ${(error as Error).message}`);
   }
+}
+
+/** Node's HTTP client drops a bare socket that already has data, but scripts behind inetd respond without waiting for the request. */
+function wrap(socket: Socket): Duplex {
+  // Node documents this pair, but its types have only the one of web streams.
+  const pair: object = { readable: socket, writable: socket };
+  // The client removes its own listener after a response that keeps the connection alive.
+  return Duplex.from(pair as Duplex).on("error", () => undefined);
 }
 
 /** Adds the start of the body to an outcome. */
