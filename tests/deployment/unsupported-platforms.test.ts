@@ -48,9 +48,8 @@ test("under Deno, join(), startMember() and serve name Deno", async (t) => {
 
 test("under the permission model, join() names each missing flag, and works with all", async (t) => {
   const base = ["--permission", "--allow-fs-read=*"];
-  const needed = ["--allow-worker", "--allow-addons", "--allow-fs-write=*"];
-  if (process.allowedNodeEnvironmentFlags.has("--allow-net")) needed.push("--allow-net");
-  const missing = /JoinError: .*--allow-worker --allow-addons .*--allow-fs-write=\S+data/;
+  const needed = ["--allow-worker", "--allow-addons", "--allow-net", "--allow-fs-write=*"];
+  const missing = /JoinError: .*--allow-worker --allow-addons --allow-net .*--allow-fs-write=\S+data/;
   assert.match(await node([...base, calling(t, "join")]), missing);
   const printed = await node([...base, ...needed, calling(t, "join", "startMember")]);
   assert.match(printed, /join works\nstartMember Error: .*disables fsync.*Remove --permission/);

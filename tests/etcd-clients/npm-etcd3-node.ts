@@ -39,7 +39,11 @@ export class TlsNode {
   static async start(kind: ServerKind): Promise<TlsNode> {
     const certificates = scratch();
     const authority = new TestAuthority("npm-etcd3");
-    const { cert, key } = authority.issue({ commonName: "node", addresses: ["127.0.0.1"] });
+    const { cert, key } = authority.issue({
+      commonName: "node",
+      addresses: ["127.0.0.1"],
+      dnsNames: ["localhost"],
+    });
     const [certFile, keyFile] = [join(certificates, "node.crt"), join(certificates, "node.key")];
     writeFileSync(certFile, cert);
     writeFileSync(keyFile, key);
@@ -65,7 +69,9 @@ export class TlsNode {
   /** Creates an ordinary client, which is closed with the node. */
   connect(options: Partial<IOptions> = {}): Etcd3 {
     const { rootCertificate } = this;
-    const client = new Etcd3({ hosts: this.url, credentials: { rootCertificate }, ...options });
+    // grpc-js sends the host as the server name, and Node throws if that is an IP address.
+    const hosts = this.url.replace("127.0.0.1", "localhost");
+    const client = new Etcd3({ hosts, credentials: { rootCertificate }, ...options });
     this.clients.push(client);
     return client;
   }

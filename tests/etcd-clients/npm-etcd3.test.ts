@@ -338,7 +338,7 @@ async function errorClasses(node: TlsNode): Promise<void> {
 
 async function unreachable(node: TlsNode): Promise<void> {
   const [port] = await freePorts(1);
-  const nobody = node.connect({ hosts: `https://127.0.0.1:${port}` });
+  const nobody = node.connect({ hosts: `https://localhost:${port}` });
   await assert.rejects(nobody.get("x").string(), GRPCUnavailableError);
   const rootCertificate = Buffer.from(new TestAuthority("somebody else").cert);
   const stranger = node.connect({ credentials: { rootCertificate } });

@@ -11,7 +11,7 @@ export { platformCauseOf } from "./platform-cause.ts";
 export type Needs = {
   /** Whether this thread syncs files. */
   readonly syncs?: boolean;
-  readonly scopes?: readonly ("worker" | "addon")[];
+  readonly scopes?: readonly (keyof typeof flags)[];
   /** The directory in which it reads and writes files. */
   readonly directory?: string;
 };
@@ -32,9 +32,7 @@ function permissionProblem({ syncs = false, scopes = [], directory }: Needs): st
   if (permission === undefined) return null;
   if (syncs && isSyncDenied())
     return "Node's permission model disables fsync, which a member needs. Remove --permission, or use join() and pass Node's flags on the command line, not in NODE_OPTIONS.";
-  const missing: string[] = [...scopes, "net" as const]
-    .filter((one) => !permission.has(one))
-    .map((one) => flags[one]);
+  const missing: string[] = scopes.filter((one) => !permission.has(one)).map((one) => flags[one]);
   for (const access of ["read", "write"])
     if (directory !== undefined && !permission.has(`fs.${access}`, `${directory}/share`))
       missing.push(`--allow-fs-${access}=${directory}/*`);

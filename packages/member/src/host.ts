@@ -27,7 +27,7 @@ export type Host = {
 
 /** The real machine. @throws Error that names the remedy, if this process cannot run a member */
 export function makeNodeHost(): Host {
-  const problem = platformProblem({ syncs: true });
+  const problem = platformProblem({ syncs: true, scopes: ["net"] });
   if (problem !== null) throw new Error(problem);
   return {
     sockets: nodeSockets,

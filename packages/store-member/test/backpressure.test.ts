@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Volume } from "@quorate/storage";
 import {
   AlarmAction,
   AlarmType,
@@ -260,8 +261,8 @@ for (const [name, freeMib, isOn, isCompacted] of [
 ] as const) {
   test(`the history ${name}`, async () => {
     const autoCompaction = { mode: "revision", retention: 10_000, onQuota: isOn } as const;
-    const all = await start({ store: { autoCompaction } });
-    Object.assign(all.backends.get("a") ?? {}, { freeBytes: () => freeMib * mebibyte });
+    const measure = () => ({ device: "", totalBytes: Infinity, freeBytes: freeMib * mebibyte });
+    const all = await start({ store: { autoCompaction }, volume: Volume.of({ measure }, "") });
     const member = await all.leader();
     for (let round = 0; round < 2; round++) {
       await write(all, member, { count: 9 }, () => put(0, mebibyte));

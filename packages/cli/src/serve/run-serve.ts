@@ -60,7 +60,7 @@ async function run(args: readonly string[]): Promise<void> {
     process.stdout.write(versionText(readVersions()));
     return;
   }
-  const problem = platformProblem({ syncs: true, scopes: ["worker", "addon"] });
+  const problem = platformProblem({ syncs: true, scopes: ["worker", "addon", "net"] });
   if (problem !== null) throw failure(problem);
   const earlyPorts = await openEarlyPorts(request);
   try {

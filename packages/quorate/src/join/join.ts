@@ -52,7 +52,9 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   const plan = planJoin(options);
   const directory = resolvePath(plan.server.dataDir ?? tmpdir());
   checkPlatform(
-    plan.storage.kind === "none" ? { scopes: ["worker"] } : { scopes: ["worker", "addon"], directory },
+    plan.storage.kind === "none"
+      ? { scopes: ["worker", "net"] }
+      : { scopes: ["worker", "addon", "net"], directory },
   );
   try {
     return await start(plan);
