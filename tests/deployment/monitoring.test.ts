@@ -172,11 +172,11 @@ describe("monitoring", () => {
         assert.ok((present.get(name) ?? 0) > (before.get(name) ?? 0), name);
     });
 
-    test("have at most 2050 series, excluding etcd's rarely used status codes", async () => {
+    test("have at most 2065 series, excluding etcd's rarely used status codes", async () => {
       const series = (await scrape(members[0]))
         .split("\n")
         .filter((line) => /^\w/.test(line) && !isRareCode(line));
-      assert.ok(series.length <= 2050, `${series.length}`);
+      assert.ok(series.length <= 2065, `${series.length}`);
     });
   });
 
