@@ -1,7 +1,10 @@
 /** Snapshots that are sent from a view, or restored, on a volume with little room. */
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
+import { scratch, until } from "@quorate/testkit";
+import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { putRequest, rangeRequest } from "../src/commands/request.ts";
 import type { SnapshotReader } from "../src/state/snapshot.ts";
@@ -73,6 +76,21 @@ for (const isNative of [false, true]) {
     assert.deepEqual(store.range(all), source.range(all));
   });
 }
+
+test("a restore reuses the pages of the state that it has deleted (seed 1230166)", async (t) => {
+  const source = fill(new Store({ backend: new MemoryBackend() }), "new", 80);
+  const backend = new LmdbBackend({ path: join(scratch(t), "state"), mapBytes: 64 * mebibyte });
+  const store = fill(new Store({ backend, volume: volumeWith(() => 0) }), "old", 80);
+  await until(() => {
+    store.flush();
+    return !store.flushing && store.durableIndex() === store.appliedIndex;
+  });
+  const before = backend.sizes().totalBytes;
+  await restore(store, bytesOf(source.snapshot({ isNative: true })), () => undefined);
+  const grownBytes = backend.sizes().totalBytes - before;
+  await backend.close();
+  assert.ok(grownBytes < before / 4, `${before} bytes have grown by ${grownBytes}`);
+});
 
 test("a restore with room keeps the old state readable until it ends", async () => {
   const source = fill(new Store({ backend: new MemoryBackend() }), "new", 100);

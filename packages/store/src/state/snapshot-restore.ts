@@ -98,7 +98,7 @@ export class GenerationWriter {
   makeRoom(lacksRoom: () => boolean, done: (error: Error | null) => void): void {
     const { backend, buffer, current } = this;
     this.deleteAllBut(current, done, () => {
-      if (!lacksRoom()) return done(null);
+      if (!lacksRoom()) return this.releasePages(done);
       const empty = freeGeneration(backend, current, this.received);
       const message =
         "this member is replacing its data with the leader's snapshot; try again later, or use another member";
@@ -109,8 +109,16 @@ export class GenerationWriter {
         { key: generationPointerKey, value: Uint8Array.of(empty) },
         { key: metaKey(empty), value: encodePortableMeta(freshMeta()) },
       ].sort((one, other) => compareBytes(one.key, other.key));
-      this.commitThen(changes, done, () => this.deleteAllBut(empty, done, () => done(null)));
+      this.commitThen(changes, done, () => this.deleteAllBut(empty, done, () => this.releasePages(done)));
     });
+  }
+
+  /** LMDB reuses the pages that a commit has freed only from the commit after the next, so one that changes nothing comes between. */
+  private releasePages(done: (error: Error | null) => void): void {
+    if (this.emptied.size === 0) return done(null);
+    const pointer = this.backend.get(generationPointerKey);
+    const value = pointer === undefined ? null : Uint8Array.from(pointer);
+    this.commitThen([{ key: generationPointerKey, value }], done, () => done(null));
   }
 
   private deleteAllBut(kept: number, fail: (error: Error) => void, next: () => void): void {
