@@ -228,6 +228,24 @@ async function changeNode(round: Round, agent: ConsulClient, model: Model): Prom
   });
 }
 
+/** A member that has just started may not have heard of another member's change yet. No `status` means no service. */
+async function untilCaughtUp(
+  round: Round,
+  agent: ConsulClient,
+  id: string,
+  status: string | undefined,
+): Promise<void> {
+  for (const endMs = round.nowMs + patienceMs; ; await round.sleep(20)) {
+    const reply = await agent.send("GET /v1/health/state/any?stale");
+    if (reply.status === 200) {
+      const checks = JSON.parse(reply.text) as Row[];
+      if (checks.find(({ CheckID }) => CheckID === `service:${id}`)?.Status === status) return;
+    }
+    if (round.nowMs > endMs)
+      return round.fail("XC6", `${agent.machine.name} lists ${id} wrongly: ${reply.text}`);
+  }
+}
+
 /** Makes one random change to a service of the agent, in the cluster and in the model. */
 async function changeService(
   round: Round,
@@ -240,6 +258,7 @@ async function changeService(
     putUntilServed(round, agent, `agent/${path}`, body);
   const ID = random.pick(["s1", "s2"]);
   const known = services.get(ID);
+  await untilCaughtUp(round, agent, ID, known?.status);
   const kind = random.pick(["register", "report", "maintain", "deregister"]);
   const status = random.pick(["passing", "passing", "warning", "critical"]);
   if (known === undefined || kind === "register") {
