@@ -45,9 +45,8 @@ function selfTimes(profile: Profiler.Profile): readonly SelfTime[] {
     if (name !== "(idle)") busy += hitCount;
     const place = url === "" ? "" : `${packageOf(url)}${basename(url)}:${lineNumber + 1}`;
     const key = `${name} ${place}`;
-    const known = samples.get(key) ?? { name, place, count: 0 };
+    const known = samples.getOrInsertComputed(key, () => ({ name, place, count: 0 }));
     known.count += hitCount;
-    samples.set(key, known);
   }
   return [...samples.values()]
     .toSorted((one, other) => other.count - one.count)

@@ -15,9 +15,10 @@ export function resolveSourcesDirectly(rootUrl: string): void {
       if (specifier.startsWith(".") && specifier.endsWith(".ts"))
         return { url: new URL(specifier, parentURL).href, format: "module-typescript", shortCircuit: true };
       if (!specifier.startsWith("@quorate/")) return next(specifier, context);
-      const resolved = packages.get(specifier) ?? { ...next(specifier, context), shortCircuit: true };
-      packages.set(specifier, resolved);
-      return resolved;
+      return packages.getOrInsertComputed(specifier, () => ({
+        ...next(specifier, context),
+        shortCircuit: true,
+      }));
     },
   });
 }

@@ -54,8 +54,7 @@ async function tryOut(plan: Plan): Promise<Trial> {
   const files = new Map<string, (line: string) => void>();
   const names = new Map<number, string>();
   const listen = logMembers((member, line) => {
-    let take = files.get(member);
-    if (take === undefined) files.set(member, (take = reader.file(`${member}.log`)));
+    const take = files.getOrInsertComputed(member, () => reader.file(`${member}.log`));
     take(line.trimEnd());
   });
   const injected = new Map<string, Injected>();

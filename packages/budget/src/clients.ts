@@ -61,11 +61,7 @@ export class ClientTable {
   /** Counts a new call, and returns its connection's record. */
   enter(peer: string, nowMs: number): ClientUsage {
     if (nowMs - this.periodBeganMs >= periodMs) this.beginPeriod(nowMs);
-    let client = this.clients.get(peer);
-    if (client === undefined) {
-      client = new ClientUsage(peer);
-      this.clients.set(peer, client);
-    }
+    const client = this.clients.getOrInsertComputed(peer, () => new ClientUsage(peer));
     client.openCalls++;
     return client;
   }

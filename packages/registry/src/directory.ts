@@ -245,12 +245,7 @@ export class Directory {
   }
 
   private spaceOf(namespace: string): Space {
-    let space = this.spaces.get(namespace);
-    if (space === undefined) {
-      space = new Space();
-      this.spaces.set(namespace, space);
-    }
-    return space;
+    return this.spaces.getOrInsertComputed(namespace, () => new Space());
   }
 }
 

@@ -160,8 +160,7 @@ export class LongReads {
     work: () => Promise<Value>,
   ): Promise<Value> {
     const { client } = account;
-    const pool = this.clients.get(client) ?? { running: 0, waiting: new Set() };
-    this.clients.set(client, pool);
+    const pool = this.clients.getOrInsertComputed(client, () => ({ running: 0, waiting: new Set() }));
     if (pool.running === 0) pool.running++;
     else
       await this.queue(pool, options, () => {
@@ -237,9 +236,7 @@ export class LongReads {
   }
 
   private poolOf(kind: LongReadKind): Pool {
-    const pool = this.pools.get(kind) ?? { running: 0, waiting: new Set() };
-    this.pools.set(kind, pool);
-    return pool;
+    return this.pools.getOrInsertComputed(kind, () => ({ running: 0, waiting: new Set() }));
   }
 
   private take(kind: LongReadKind): boolean {

@@ -106,9 +106,7 @@ const demands = new WeakMap<QueueEntry, Demand>();
 
 /** A key that another program has written counts as one permit. */
 export function readRequest(entry: QueueEntry): Demand {
-  let demand = demands.get(entry);
-  if (demand === undefined) demands.set(entry, (demand = parseRequest(entry)));
-  return demand;
+  return demands.getOrInsertComputed(entry, () => parseRequest(entry));
 }
 
 function parseRequest(entry: QueueEntry): Demand {

@@ -177,12 +177,9 @@ const encoded = new WeakMap<DnsRecord, Buffer>();
 
 /** Encodes a record without its name. Service records are sent repeatedly. */
 function bytesOf(record: DnsRecord): Buffer {
-  let bytes = encoded.get(record);
-  if (bytes === undefined) {
-    bytes = recordBytes({ ...record, name: "." } as PacketRecord).subarray(1);
-    encoded.set(record, bytes);
-  }
-  return bytes;
+  return encoded.getOrInsertComputed(record, () =>
+    recordBytes({ ...record, name: "." } as PacketRecord).subarray(1),
+  );
 }
 
 function nameBytes(name: string): Buffer {

@@ -107,11 +107,9 @@ export class ServiceIndex {
     }
     const ttl = this.ttlOf(service);
     if (ttl > 0) for (const name of names) directory.noteCached(namespace, name, clock.now() + ttl * 1000);
-    let offers = page.offers.get(tag);
-    if (offers === undefined) {
-      offers = this.offer(tag === null ? page.live : page.live.filter((each) => tagsOf(each).includes(tag)));
-      page.offers.set(tag, offers);
-    }
+    const offers = page.offers.getOrInsertComputed(tag, () =>
+      this.offer(tag === null ? page.live : page.live.filter((each) => tagsOf(each).includes(tag))),
+    );
     return type === "SRV" ? this.ports(offers, domain, ttl) : this.addresses(type, offers, domain, ttl);
   }
 
@@ -152,12 +150,9 @@ export class ServiceIndex {
   private healthOfHost(instance: Instance, known: Map<string, Health>): Health {
     const { node, owner, seq, isHostLost } = instance;
     const key = `${node} ${owner} ${hostMemberOf(instance)} ${homeMemberOf(instance)} ${isHostLost} ${seq === 0}`;
-    let health = known.get(key);
-    if (health === undefined) {
-      health = worstOf(this.source.catalog.nodes.checksOf(instance).map(({ Status }) => Status));
-      known.set(key, health);
-    }
-    return health;
+    return known.getOrInsertComputed(key, () =>
+      worstOf(this.source.catalog.nodes.checksOf(instance).map(({ Status }) => Status)),
+    );
   }
 
   private offer(live: readonly Weighted[]): readonly Offer[] {

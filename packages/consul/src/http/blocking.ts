@@ -229,8 +229,7 @@ export class BlockingQueries {
    */
   private async slowDown({ head: { connection }, path }: ConsulRequest): Promise<void> {
     const nowMs = this.deps.clock.now();
-    const paths = this.strangers.get(connection) ?? new Map<string, number>();
-    this.strangers.set(connection, paths);
+    const paths = this.strangers.getOrInsertComputed(connection, () => new Map<string, number>());
     const key = path.slice(0, pathCharsMax);
     if (paths.size >= strangersMax && !paths.has(key)) paths.clear();
     const fromMs = paths.get(key) ?? nowMs;

@@ -47,12 +47,7 @@ export async function encodeAnswer(
 }
 
 function compressOnce(body: Uint8Array, backlogBytesMax: number): Promise<Uint8Array> {
-  let compressed = compressedBodies.get(body);
-  if (compressed === undefined) {
-    compressed = compress(body, backlogBytesMax);
-    compressedBodies.set(body, compressed);
-  }
-  return compressed;
+  return compressedBodies.getOrInsertComputed(body, () => compress(body, backlogBytesMax));
 }
 
 /** Returns the body itself if it cannot be compressed now. */

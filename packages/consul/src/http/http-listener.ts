@@ -103,8 +103,7 @@ const senders = new WeakMap<Uint8Array, Set<() => void>>();
 
 /** Blocking queries share a body, which must count once. */
 function chargeUnsent(body: Uint8Array, account: CallAccount, response: HttpResponse): void {
-  const charges = senders.get(body) ?? new Set();
-  senders.set(body, charges);
+  const charges = senders.getOrInsertComputed(body, () => new Set());
   const charge = (): void =>
     account.holdUnsent(body.length, {
       get bufferedBytes() {

@@ -39,10 +39,9 @@ export function admit<Known extends Caller>(
   isForRegistry = false,
 ): Promise<Known> {
   const what = `${head.method} ${path}`;
-  const caller =
-    admitted.get(head) ??
-    callers.admit({ what, credentials, peer: head.peer, isForRegistry, account: head.account });
-  admitted.set(head, caller);
+  const caller = admitted.getOrInsertComputed(head, () =>
+    callers.admit({ what, credentials, peer: head.peer, isForRegistry, account: head.account }),
+  );
   return caller as Promise<Known>;
 }
 

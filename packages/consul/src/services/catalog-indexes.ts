@@ -76,8 +76,7 @@ export class CatalogIndexes {
 
   /** Calls back when a topic's index has risen; returns a function that ends the watch. */
   watch(topic: string, wake: () => void): () => void {
-    const notifier = this.notifiers.get(topic) ?? new ChangeNotifier(this.deps.clock);
-    this.notifiers.set(topic, notifier);
+    const notifier = this.notifiers.getOrInsertComputed(topic, () => new ChangeNotifier(this.deps.clock));
     const unlisten = notifier.listen(wake);
     return () => {
       unlisten();

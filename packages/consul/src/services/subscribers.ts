@@ -102,12 +102,7 @@ export class Subscribers {
   }
 
   private at(index: number): Told {
-    let told = this.told.get(index);
-    if (told === undefined) {
-      told = { held: 0, away: 0, untilMs: 0 };
-      this.told.set(index, told);
-    }
-    return told;
+    return this.told.getOrInsertComputed(index, () => ({ held: 0, away: 0, untilMs: 0 }));
   }
 
   private expect(told: Told): void {

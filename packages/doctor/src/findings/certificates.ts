@@ -206,9 +206,8 @@ function groupsOf(failures: readonly Failure[]): readonly (readonly Failure[])[]
   const reasons = Map.groupBy(fromPeers.length > 0 ? fromPeers : unnamed, ({ verifier }) => verifier);
   const groups = new Map<TlsErrorKind, Failure[]>();
   const add = (kind: TlsErrorKind, failure: Failure): void => {
-    const group = groups.get(kind) ?? [];
+    const group = groups.getOrInsertComputed(kind, () => []);
     group.push(failure);
-    groups.set(kind, group);
   };
   for (const [owner, own] of byOwner) {
     let main = mainKind(own);

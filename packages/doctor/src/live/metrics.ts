@@ -26,9 +26,7 @@ export function readMetrics(text: string): Metrics {
       ),
       value: value === "+Inf" ? Number.POSITIVE_INFINITY : Number(value),
     };
-    const known = metrics.get(name);
-    if (known === undefined) metrics.set(name, [sample]);
-    else known.push(sample);
+    metrics.getOrInsertComputed(name, () => []).push(sample);
   }
   return metrics;
 }

@@ -149,12 +149,15 @@ export class AppendBatcher {
   }
 
   private followerOf(id: NodeId): Follower {
-    let follower = this.followers.get(id);
-    if (follower === undefined) {
-      follower = { sent: 0, told: 0, match: 0, awaitedFrom: 0, awaitedTo: 0, attendedUntilMs: 0, held: null };
-      this.followers.set(id, follower);
-    }
-    return follower;
+    return this.followers.getOrInsertComputed(id, () => ({
+      sent: 0,
+      told: 0,
+      match: 0,
+      awaitedFrom: 0,
+      awaitedTo: 0,
+      attendedUntilMs: 0,
+      held: null,
+    }));
   }
 
   private isRepeated(message: Message, nowMs: number): boolean {

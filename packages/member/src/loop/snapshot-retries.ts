@@ -89,14 +89,12 @@ export class SnapshotRetries {
 
   private of(peer: NodeId): Attempts {
     this.followTerm();
-    const attempts = this.attempts.get(peer) ?? {
+    return this.attempts.getOrInsertComputed(peer, () => ({
       failures: 0,
       offset: 0,
       furthestOffset: 0,
       reportAtMs: null,
-    };
-    this.attempts.set(peer, attempts);
-    return attempts;
+    }));
   }
 
   private followTerm(): void {

@@ -40,8 +40,7 @@ export async function readLocalData(
 ): Promise<LocalData> {
   const splitters = new Map<number, HeadSplitter>();
   const intact = await log.verifySnapshots(({ index }, chunk) => {
-    const splitter = splitters.get(index) ?? new HeadSplitter();
-    splitters.set(index, splitter);
+    const splitter = splitters.getOrInsertComputed(index, () => new HeadSplitter());
     splitter.take(chunk);
   });
   let stateHealth = damage.state;

@@ -48,9 +48,7 @@ export async function openClusterSource(client: RpcClient, prefix: Uint8Array): 
     client,
     keys: count,
     leaseSeconds(id) {
-      const known = seconds.get(id) ?? grantedSeconds(client, id);
-      seconds.set(id, known);
-      return known;
+      return seconds.getOrInsertComputed(id, () => grantedSeconds(client, id));
     },
     async *pages() {
       for await (const page of readKeyPages(client, range, revision)) yield page.kvs;

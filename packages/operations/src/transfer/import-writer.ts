@@ -135,8 +135,7 @@ export class ImportWriter {
   private async grantAll(writes: readonly Planned[]): Promise<void> {
     for (const { record } of writes) {
       if (record.lease === 0n) continue;
-      const granting = this.granted.get(record.lease) ?? this.grant(record.lease);
-      this.granted.set(record.lease, granting);
+      const granting = this.granted.getOrInsertComputed(record.lease, () => this.grant(record.lease));
       await granting;
     }
   }

@@ -444,12 +444,7 @@ export class Gossip {
   }
 
   private outboxOf(peer: NodeId): Outbox {
-    let outbox = this.outboxes.get(peer);
-    if (outbox === undefined) {
-      outbox = new Outbox();
-      this.outboxes.set(peer, outbox);
-    }
-    return outbox;
+    return this.outboxes.getOrInsertComputed(peer, () => new Outbox());
   }
 
   /** The marks in differing buckets: as many whole buckets as fit into one response, and at least one. */

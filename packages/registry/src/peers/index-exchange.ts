@@ -143,11 +143,6 @@ export class IndexExchange {
   }
 
   private outboxOf(peer: NodeId): Outbox {
-    let outbox = this.outboxes.get(peer);
-    if (outbox === undefined) {
-      outbox = new Outbox();
-      this.outboxes.set(peer, outbox);
-    }
-    return outbox;
+    return this.outboxes.getOrInsertComputed(peer, () => new Outbox());
   }
 }

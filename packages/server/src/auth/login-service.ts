@@ -116,10 +116,9 @@ export class LoginService {
     const stored = storeMember.auth.view.passwordHash(name);
     const hash = stored === null ? null : Buffer.from(stored).toString("latin1");
     const key = JSON.stringify([name, password, hash]);
-    const comparison =
-      comparisons.get(key) ??
-      passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key));
-    comparisons.set(key, comparison);
+    const comparison = comparisons.getOrInsertComputed(key, () =>
+      passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key)),
+    );
     if ((await comparison) === true && stored !== null) return stored;
     attempt.guess = key;
     throw etcdError("authenticationFailed");

@@ -259,10 +259,9 @@ function ofMember(error: MemberError): RpcError {
 const overloadStatuses = new WeakMap<OverloadError, RpcError>();
 
 function ofOverload(error: OverloadError): RpcError {
-  const status =
-    overloadStatuses.get(error) ?? makeShared(resourceExhausted, `${etcdPrefix}${error.message}`);
-  overloadStatuses.set(error, status);
-  return status;
+  return overloadStatuses.getOrInsertComputed(error, () =>
+    makeShared(resourceExhausted, `${etcdPrefix}${error.message}`),
+  );
 }
 
 /** Converts any error that a handler threw to the client's status. */

@@ -49,9 +49,7 @@ export class SimulatedBuckets {
   }
 
   private bucketAt(url: string): MemoryBucket {
-    const bucket = this.buckets.get(url) ?? new MemoryBucket();
-    this.buckets.set(url, bucket);
-    return bucket;
+    return this.buckets.getOrInsertComputed(url, () => new MemoryBucket());
   }
 
   private linkOf({ ip, gate }: BucketUser): BucketLink {

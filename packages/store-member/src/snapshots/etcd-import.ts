@@ -203,9 +203,7 @@ class Fields {
   }
 
   private addBlock(field: number, block: Uint8Array): void {
-    const known = this.blocks.get(field);
-    if (known === undefined) this.blocks.set(field, [block]);
-    else known.push(block);
+    this.blocks.getOrInsertComputed(field, () => []).push(block);
   }
 
   private block(): Uint8Array {

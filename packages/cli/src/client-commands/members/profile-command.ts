@@ -132,8 +132,7 @@ export function summarize(file: Uint8Array, top: number): readonly string[] {
     total += amount;
     const names = locationId.map((id) => places.get(id) ?? "?");
     for (const name of new Set(names)) {
-      const use = uses.get(name) ?? { own: 0, all: 0 };
-      uses.set(name, use);
+      const use = uses.getOrInsertComputed(name, () => ({ own: 0, all: 0 }));
       use.all += amount;
       if (name === names[0]) use.own += amount;
     }

@@ -241,15 +241,14 @@ export class ScheduleHandler implements AsyncDisposable {
     }
     if (!isOwn) return;
     if (known === undefined) this.checkTiming(prefix, state);
-    const entry = entries.get(prefix) ?? {
+    const entry = entries.getOrInsertComputed(prefix, () => ({
       createRevision: stored.createRevision,
       dueAtMs: 0,
       doneMs: 0,
       turn: null,
       waitingSinceMs: null,
       ownFailure: null,
-    };
-    entries.set(prefix, entry);
+    }));
     entry.doneMs = Math.min(coordinator.wallMs(), Math.max(entry.doneMs, doneUntil(state, this.settings)));
     const dueAtMs = this.dueAt(prefix, state, stored);
     if (dueAtMs !== entry.dueAtMs) {

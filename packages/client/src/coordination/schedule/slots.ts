@@ -121,8 +121,7 @@ const cronsMax = 32;
 function cronOf(expression: string, timezone: string): Cron {
   const id = `${timezone} ${expression}`;
   const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-  const cron = crons.get(id) ?? new Cron(expression, { ...zone, ...syntax });
-  crons.set(id, cron);
+  const cron = crons.getOrInsertComputed(id, () => new Cron(expression, { ...zone, ...syntax }));
   if (crons.size > cronsMax) crons.delete(crons.keys().next().value ?? "");
   return cron;
 }
@@ -150,10 +149,10 @@ const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
 /** Throws RangeError if there is no such zone. */
 function offsetFormat(timeZone: string): Intl.DateTimeFormat {
-  const format =
-    offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
-  offsetFormats.set(timeZone, format);
-  return format;
+  return offsetFormats.getOrInsertComputed(
+    timeZone,
+    () => new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" }),
+  );
 }
 
 /** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */
@@ -188,6 +187,7 @@ class SkippedTimes {
   }
 }
 
+/** It does not use `Temporal`, which some builds of Node 26 lack, such as those with a shared ICU. */
 function offsetMs(format: Intl.DateTimeFormat, atMs: number): number {
   const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(format.format(atMs)) ?? [];
   return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));

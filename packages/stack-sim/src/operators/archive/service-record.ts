@@ -155,11 +155,10 @@ export class ServiceRecord {
   private noteResponse(machine: ServerMachine, revision: number, sentAtMs: number): void {
     const { round, periods } = this;
     const own = this.incarnationOf(revision);
-    const period = periods.get(own) ?? {
+    const period = periods.getOrInsertComputed(own, () => ({
       fromMs: this.mayBeReleased ? Infinity : round.nowMs,
       toMs: sentAtMs,
-    };
-    periods.set(own, period);
+    }));
     period.toMs = Math.max(period.toMs, sentAtMs);
     this.revision = Math.max(this.revision, revision);
     this.servedAtMs.set(machine, sentAtMs);

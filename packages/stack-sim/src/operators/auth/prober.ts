@@ -168,9 +168,7 @@ export class Prober {
 
   private clientOf(machine: ServerMachine, login: Login): Client {
     const name = `${machine.name} ${describe(login)}`;
-    const client = this.clients.get(name) ?? createClient(this.optionsOf(machine, login));
-    this.clients.set(name, client);
-    return client;
+    return this.clients.getOrInsertComputed(name, () => createClient(this.optionsOf(machine, login)));
   }
 
   async close(): Promise<void> {

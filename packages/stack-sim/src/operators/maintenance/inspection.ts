@@ -30,8 +30,7 @@ export async function compareHashes(session: OperatorSession): Promise<void> {
     const response = outcome.value;
     if (response.hashRevision !== revision)
       round.fail("XM10", `${machine.name} hashed revision ${response.hashRevision} instead of ${revision}`);
-    const first = hashes.get(response.compactRevision) ?? { machine, response };
-    hashes.set(response.compactRevision, first);
+    const first = hashes.getOrInsertComputed(response.compactRevision, () => ({ machine, response }));
     // Re-encryption changes the stored values, and with them the hash.
     if (first.response.hash !== response.hash && round.features.encryption === "off")
       round.failUnlessRolledBack(

@@ -45,8 +45,7 @@ export class HistoryCheck {
   private compare({ name }: ServerMachine, history: readonly ConfigVersion[]): void {
     for (const { version, index, config, by } of history) {
       const text = `voters ${config.voters.join()} and learners ${config.learners.join()} at index ${index} (${by})`;
-      const first = this.versions.get(version) ?? { text, seenAt: name };
-      this.versions.set(version, first);
+      const first = this.versions.getOrInsertComputed(version, () => ({ text, seenAt: name }));
       if (first.text !== text)
         this.round.fail(
           "XS1",

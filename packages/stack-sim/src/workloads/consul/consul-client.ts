@@ -82,8 +82,7 @@ export class ConsulClient {
 
   private checkIndex(path: string, { index }: Reply, connection: object): void {
     const [name = "", query = ""] = path.split("?");
-    const indexes = this.indexes.get(connection) ?? new Map<string, number>();
-    this.indexes.set(connection, indexes);
+    const indexes = this.indexes.getOrInsertComputed(connection, () => new Map<string, number>());
     const highest = indexes.get(name) ?? 1;
     if (index < highest)
       this.round.fail("XC2", `the index of ${path} at ${this.machine.name} fell from ${highest} to ${index}`);

@@ -130,9 +130,7 @@ export class RateLimitUsers implements PrimitiveUsers {
   private usageOf(key: string, wallMs: number): Usage {
     const { windowMs } = this.options;
     const id = `${Math.floor(wallMs / windowMs) * windowMs}-${windowMs}/${key}`;
-    const usage = this.usages.get(id) ?? new Usage();
-    this.usages.set(id, usage);
-    return usage;
+    return this.usages.getOrInsertComputed(id, () => new Usage());
   }
 
   /** `peek()` must not show permits that were used before the call. {@link checkHealed} checks that it hides none beyond the slack. */

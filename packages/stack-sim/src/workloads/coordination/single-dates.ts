@@ -179,8 +179,7 @@ export class SingleDateUsers implements PrimitiveUsers {
     if (attempt === 1 && slot.getTime() > replica.highestWallMs)
       fail("XP5", "before its clock has reached that time");
     if (argument !== name) fail("XP50", `with the argument ${JSON.stringify(argument)}`);
-    const works = this.works.get(name) ?? new WorkLedger(round, `the schedule ${name}`);
-    this.works.set(name, works);
+    const works = this.works.getOrInsertComputed(name, () => new WorkLedger(round, `the schedule ${name}`));
     works.begin(work, 1, () => this.mayBeCanceled(run));
     this.attempts.add(id);
     this.owed.add(run);

@@ -29,8 +29,7 @@ export class Contention {
   /** Values are `owner` or `owner#number`. All values of one key must have the same owner. */
   noteValue(token: number, value: string): void {
     const [owner = ""] = value.split("#");
-    const known = this.owners.get(token) ?? owner;
-    this.owners.set(token, known);
+    const known = this.owners.getOrInsertComputed(token, () => owner);
     if (known !== owner)
       this.round.failUnlessRolledBack(
         "XL7",

@@ -44,8 +44,7 @@ export class Holders {
   request(name: string, holder: string): (token: number, ttlSeconds: number) => HoldPeriod {
     const { round, invariants, highest } = this;
     const earlier = highest.get(name);
-    const grants = this.grants.get(name) ?? [];
-    this.grants.set(name, grants);
+    const grants = this.grants.getOrInsertComputed(name, () => []);
     return (token, ttlSeconds) => {
       const twin = grants.find((other) => other.token === token);
       if (twin !== undefined)
@@ -78,8 +77,7 @@ export class Holders {
 
   /** An observer has seen that the key with this token is first in the queue, so all earlier holders have lost the lock. */
   observed(name: string, token: number): void {
-    const sightings = this.sightings.get(name) ?? [];
-    this.sightings.set(name, sightings);
+    const sightings = this.sightings.getOrInsertComputed(name, () => []);
     sightings.push({ holder: "an observed leader", token, atMs: this.round.nowMs });
   }
 

@@ -71,8 +71,7 @@ export class Visit {
   /** Checks that all servers state the same about a subject. */
   agree(subject: string, statement: string): void {
     const { facts } = this.observer;
-    const known = facts.get(subject) ?? statement;
-    facts.set(subject, known);
+    const known = facts.getOrInsertComputed(subject, () => statement);
     this.checkUnlessRolledBack(
       known === statement,
       "XH4",

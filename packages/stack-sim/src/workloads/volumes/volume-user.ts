@@ -161,8 +161,11 @@ export class VolumeUser {
   private async record(name: string, write: string, call: Promise<unknown>): Promise<Outcome> {
     const { round, keys } = this;
     const key = round.prefix + name;
-    const versions = keys.get(key) ?? { acknowledged: absent, unknown: new Set(), rejected: new Set() };
-    keys.set(key, versions);
+    const versions = keys.getOrInsertComputed(key, () => ({
+      acknowledged: absent,
+      unknown: new Set(),
+      rejected: new Set(),
+    }));
     const outcome = await round.attempt(call);
     if (isNoSpace(outcome)) round.mark("a write is rejected");
     if (outcome.kind === "ok") versions.acknowledged = write;
