@@ -9,12 +9,12 @@ import { resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
 import { resolveSourcesDirectly } from "./resolve-sources.ts";
-
-/** What one file took, including its loading and clean-up. */
-export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
+import type { FileTime } from "./test-records.ts";
 
 /** Marks the placeholder tests between files, and their {@link FileTime} messages, for `test-reporter.ts`. */
 export const placeholderPrefix = "test runner: ";
+/** The name of the first test of each process. */
+export const firstPlaceholder = `${placeholderPrefix}loading the first file`;
 /** A placeholder lasts while the next file loads, which may include building a third-party program. */
 const placeholderOptions = { timeout: 900_000 };
 /** A failed test may leave a member running. Its process then fails after this time, instead of blocking the whole run. */
@@ -37,7 +37,7 @@ function startRunner(loaded: Promise<void>) {
     return hook;
   };
   const { test } = process.getBuiltinModule("node:test");
-  void test(`${placeholderPrefix}loading the first file`, placeholderOptions, () => loaded);
+  void test(firstPlaceholder, placeholderOptions, () => loaded);
   asyncHooks.createHook = createHook;
   return { test, hooks };
 }

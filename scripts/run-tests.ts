@@ -8,6 +8,8 @@
  *   machine run last, one at a time, with a summary of their own.
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
+ * - `--failed` runs only those of the selected files whose last run here did not pass.
+ * - `--record-times` runs nothing, and saves the times of each file's last run here, by which later runs are ordered.
  * - `--jobs N` sets the number of concurrent test processes.
  */
 
@@ -17,6 +19,7 @@ import { getCompileCacheDir } from "node:module";
 import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { hasFailed, noteUnfinished, recordTimes } from "./test-records.ts";
 import { reporterUrl } from "./test-reporter.ts";
 import {
   batchesOf,
@@ -32,7 +35,7 @@ import {
 
 const root = resolve(import.meta.dirname, "..");
 const usage =
-  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [NAME | PATH]…";
+  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--failed] [--record-times] [--jobs N] [NAME | PATH]…";
 /** Bounds the memory use of a run without `--jobs`. */
 const defaultJobsMax = 6;
 /** The timeout of a test that sets none. */
@@ -71,7 +74,10 @@ await runTestFiles(${JSON.stringify(files)});
 
 async function testedProgram(): Promise<NodeJS.ProcessEnv> {
   const { bundleTestedProgram } = await import("./package/tested-program.ts");
-  return { TESTED_QUORATE: await bundleTestedProgram() };
+  const program = await bundleTestedProgram();
+  const thread =
+    process.env["TESTED_QUORATE_THREAD"] ?? resolve(program, "../../../../dist/member-thread.js");
+  return { TESTED_QUORATE: program, TESTED_QUORATE_THREAD: thread };
 }
 
 /** Creates the report's folder and returns Node's options. Code that runs in the bundled command is not counted. */
@@ -101,7 +107,7 @@ async function runFiles(
   if (files.length === 0) return 0;
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
-    const modules = batchesOf(files).map((batch, at) => {
+    const modules = batchesOf(files, Number(jobs)).map((batch, at) => {
       // Node starts the modules in the order of their names.
       const path = join(folder, `${String(at).padStart(3, "0")}.test.mjs`);
       writeFileSync(path, moduleOf(batch));
@@ -144,9 +150,15 @@ async function run(): Promise<number> {
       drills: flag,
       coverage: flag,
       update: flag,
+      failed: flag,
+      "record-times": flag,
       jobs: { type: "string" },
     },
   });
+  if (values["record-times"]) {
+    recordTimes(testFolders.flatMap(testsAt));
+    return 0;
+  }
   const { drills: isDrill, coverage: hasCoverage } = values;
   // There are more processes than cores, because tests of clusters often wait. Those of the unit suite leave the most CPU time.
   const extraJobs = isDrill || hasCoverage || values.integration || positionals.length > 0 ? 1 : 2;
@@ -157,12 +169,21 @@ async function run(): Promise<number> {
   const targets = isAll
     ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
     : positionals;
-  const files = selectFiles(targets, values.integration, isDrill);
+  const selected = selectFiles(targets, values.integration, isDrill);
+  const files = values.failed ? selected.filter(hasFailed) : selected;
+  if (files.length === 0) console.log("none of these files has failed");
+  noteUnfinished(files);
   const settings = { jobs, isDrill, hasCoverage, isUpdate: values.update };
   // A second pass would replace the coverage report.
   const alone = isDrill && !hasCoverage ? files.filter((file) => soloDrills.includes(file)) : [];
   const shared = files.filter((file) => !alone.includes(file));
-  return Math.max(await runFiles(shared, settings), await runFiles(alone, { ...settings, jobs: "1" }));
+  const status = Math.max(
+    await runFiles(shared, settings),
+    await runFiles(alone, { ...settings, jobs: "1" }),
+  );
+  if (status !== 0)
+    console.log(`\nAdd --failed to run only these files again:\n  ${files.filter(hasFailed).join("\n  ")}`);
+  return status;
 }
 
 try {

@@ -1,11 +1,12 @@
 /**
  * Node's `spec` reporter without the runner's placeholder tests, and with a table of the slowest files. It also fails the run if a
- * file has skipped a check of the guarantees.
+ * file has skipped a check of the guarantees, and notes the files that have passed.
  */
 
 import { Readable } from "node:stream";
 import { spec, type TestEvent } from "node:test/reporters";
-import { type FileTime, placeholderPrefix } from "./run-test-files.ts";
+import { firstPlaceholder, placeholderPrefix } from "./run-test-files.ts";
+import { type FileTime, notePassed, noteUnfinished } from "./test-records.ts";
 import { guaranteeChecks } from "./test-selection.ts";
 
 function formatTimes(times: readonly FileTime[]): string {
@@ -18,27 +19,41 @@ function formatTimes(times: readonly FileTime[]): string {
   return `\n     wall      CPU  slowest files\n${lines.join("")}\n`;
 }
 
-/** The checks of the guarantees that these files contain, and that have not run. */
-function missingChecks(times: readonly FileTime[], ran: ReadonlySet<string>): string[] {
+/** The checks of the guarantees that a file contains, and that have not run. */
+function missingChecks(file: string, ran: ReadonlySet<string>): string[] {
   return Object.values(guaranteeChecks)
-    .flatMap((files) => times.flatMap(({ file }) => files[file] ?? []))
+    .flatMap((files) => files[file] ?? [])
     .filter((title) => !ran.has(title));
 }
 
-/** A placeholder that fails is reported and counted like any test. */
+/**
+ * A placeholder that fails is reported and counted like any test. Node reports one process after the other, so a failure belongs to the
+ * file whose time comes next.
+ */
 async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
   const times: FileTime[] = [];
   const ran = new Set<string>();
+  /** The files that the current process has finished, and whether a test of its next one has failed. */
+  let batch: string[] = [];
+  let hasFailure = false;
   let hidden = 0;
   for await (const event of events) {
     const { type, data } = event;
     if ((type === "test:pass" || type === "test:fail") && !data.skip) ran.add(data.name);
+    if (type === "test:fail" && !data.todo) hasFailure = true;
+    if (type === "test:start" && data.name === firstPlaceholder) [batch, hasFailure] = [[], false];
+    // A process that fails outside its tests, as by an uncaught error, has no failure with a file.
+    if (type === "test:fail" && data.name.endsWith(".test.mjs")) noteUnfinished(batch);
     if ((type === "test:start" || type === "test:pass") && data.name.startsWith(placeholderPrefix)) {
       if (type === "test:pass") hidden++;
     } else if (type !== "test:diagnostic") {
       yield event;
     } else if (data.message.startsWith(placeholderPrefix)) {
-      times.push(JSON.parse(data.message.slice(placeholderPrefix.length)) as FileTime);
+      const time = JSON.parse(data.message.slice(placeholderPrefix.length)) as FileTime;
+      if (!hasFailure && missingChecks(time.file, ran).length === 0) notePassed(time);
+      times.push(time);
+      batch.push(time.file);
+      hasFailure = false;
     } else if (data.file === undefined && /^(?:tests|pass) \d+$/.test(data.message)) {
       const [name, count] = data.message.split(" ");
       if (name === "tests") yield { type: "test:stdout", data: { file: "", message: formatTimes(times) } };
@@ -47,7 +62,7 @@ async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGene
       yield event;
     }
   }
-  for (const title of missingChecks(times, ran)) {
+  for (const title of times.flatMap(({ file }) => missingChecks(file, ran))) {
     process.exitCode = 1;
     yield {
       type: "test:stderr",

@@ -2,6 +2,7 @@
 
 import { existsSync, globSync, readFileSync, statSync } from "node:fs";
 import { dirname, relative, resolve, sep } from "node:path";
+import { recordedTimes } from "./test-records.ts";
 
 const root = resolve(import.meta.dirname, "..");
 
@@ -9,7 +10,8 @@ const root = resolve(import.meta.dirname, "..");
 export const testFolders = ["packages", "scripts", "bench", "examples", "tests"];
 
 /** The tests of these packages simulate whole clusters, so they span most other packages. */
-const integrationFolders = ["tests", "packages/archive", "packages/sim", "packages/stack-sim"];
+const simulatedFolders = ["packages/archive", "packages/sim", "packages/stack-sim"];
+const integrationFolders = ["tests", ...simulatedFolders];
 
 /** Sustained loads, large data and exhaustive searches. Each takes about five seconds of CPU time, or more. */
 export const longTests = Object.entries({
@@ -32,19 +34,8 @@ export const drillVariables = {
   QUORATE_SCHEDULES: "3000",
 } as const;
 
-/** Each of these takes minutes, so it starts first, in a process of its own. */
-export const longestFiles = [
-  "tests/packaging/package.test.ts",
-  "tests/quorate/crashes.test.ts",
-  "tests/compatibility/rolling-upgrade.test.ts",
-  "tests/quorate/secret-rotation.test.ts",
-];
-/** Folders with long batches start next, so that no long batch runs alone at the end. */
-const slowFolders = [
-  ...["compatibility", "serve", "sim", "quorate", "cli", "web", "recovery", "guarantees"],
-  ...["member", "deployment", "client", "etcd-clients", "store-member", "stack-sim", "server", "store"],
-  ...["archive", "consul", "doctor", "mutation"],
-];
+/** The wall time of a file that has no record yet. */
+const unknownSeconds = 5;
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
 
@@ -111,31 +102,27 @@ export function hasDrills(file: string): boolean {
 }
 
 /**
- * Groups the files of each folder into batches that share a process, because loading the packages takes longer than most files'
- * tests. Tests with real processes are slower, so their batches are smaller.
- * @returns the batches in starting order
+ * Groups files into batches that share a process, because loading the packages and optimizing their code takes longer than most files'
+ * tests. A batch has files of one folder, or of the simulated packages, and lasts at most about a third of the run.
+ * @param jobs the number of processes that run at once
+ * @returns the batches in starting order: the longest first, so that no long one runs alone at the end
  */
-export function batchesOf(files: readonly string[]): string[][] {
-  const { longest = [], others = [] } = Object.groupBy(files, (file) =>
-    longestFiles.includes(file) ? "longest" : "others",
-  );
-  const folders = Map.groupBy(others, (file) => file.split("/", 2).join("/"));
-  const batches = [...folders].flatMap(([folder, all]) => {
-    const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
-      ownProcessPattern.test(read(file)) ? "alone" : "shared",
-    );
-    const count = Math.ceil(shared.length / (usesProcesses(folder) ? 4 : 12));
-    // Files with similar names take similar time, so they go to different batches.
-    const groups = [
-      ...alone.map((file) => [file]),
-      ...Map.groupBy(shared, (_, index) => index % count).values(),
-    ];
-    const rank = slowFolders.indexOf(folder.split("/")[1] ?? "");
-    // Folders take turns, which runs tests that compute beside tests that wait.
-    return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
+export function batchesOf(files: readonly string[], jobs: number, times = recordedTimes()): string[][] {
+  const secondsOf = (batch: readonly string[]): number =>
+    batch.reduce((sum, file) => sum + (times[file]?.[0] ?? unknownSeconds), 0);
+  const longestFirst = (one: readonly string[], other: readonly string[]): number =>
+    secondsOf(other) - secondsOf(one);
+  const secondsMax = Math.max(2 * unknownSeconds, secondsOf(files) / jobs / 3);
+  const groups = Map.groupBy(files, (file) => {
+    if (ownProcessPattern.test(read(file))) return file;
+    const folder = file.split("/", 2).join("/");
+    return simulatedFolders.includes(folder) ? "simulated" : folder;
   });
-  return [
-    ...longest.map((file) => [file]),
-    ...batches.toSorted((one, other) => one.order - other.order).map(({ batch }) => batch),
-  ];
+  const batches = [...groups.values()].flatMap((group) => {
+    const parts = Array.from({ length: Math.ceil(secondsOf(group) / secondsMax) || 1 }, (): string[] => []);
+    for (const file of group.toSorted((one, other) => longestFirst([one], [other])))
+      parts.toSorted(longestFirst).at(-1)?.push(file);
+    return parts.filter((part) => part.length > 0).map((part) => part.toSorted());
+  });
+  return batches.toSorted(longestFirst);
 }

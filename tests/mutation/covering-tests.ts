@@ -64,7 +64,10 @@ export class CoveringTests {
     const method = hashOf("tests/mutation/test-process.ts");
     const cacheOf = (path: string): string => join(cacheFolder, `${method}-${hashOf(path)}`);
     const paths = folders.flatMap(testsAt);
-    const batches = batchesOf(paths.filter((path) => !existsSync(cacheOf(path)))).values();
+    const batches = batchesOf(
+      paths.filter((path) => !existsSync(cacheOf(path))),
+      jobs,
+    ).values();
     mkdirSync(cacheFolder, { recursive: true });
     const work = async (job: number): Promise<void> => {
       const output = join(cacheFolder, `${process.pid}-${job}.jsonl`);
