@@ -396,6 +396,11 @@ export class Member<Result> {
     return this.engine.rest;
   }
 
+  /** Resolves when no commit of the state is in flight. It needs no timer, and also works after the member has stopped. @internal */
+  untilCommitted(): Promise<void> {
+    return this.engine.flusher.quiet();
+  }
+
   get role(): MemberStatus["role"] {
     return roleName(this.engine.node.role);
   }

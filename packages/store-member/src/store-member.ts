@@ -710,7 +710,11 @@ export class StoreMember {
     this.halt();
     try {
       // The log has everything, and a failed member's database may be damaged.
-      if (!this.hasFailed) await this.maintenance.settle();
+      if (this.hasFailed) return;
+      // No port is open now, and a member's timers keep no process alive, so this must not poll.
+      await this.member.untilCommitted();
+      this.store.flush();
+      await this.member.untilCommitted();
     } catch (error) {
       if (!isCausedBy(error, "full")) throw error;
     } finally {

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { putRequest, rangeRequest } from "@quorate/store";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
@@ -101,4 +101,29 @@ test("a new cluster is forced only once, until that is allowed again", async (t)
   assert.equal(await forceNewCluster({ dataDir }), null);
   await allowNewCluster(dataDir);
   assert.notEqual(await forceNewCluster({ dataDir }), null);
+});
+
+test("stop() resolves in an otherwise idle process, although a compaction has left records to commit", async (t) => {
+  const settings = { name: "a", dataDir: scratch(t), peers: { a: `127.0.0.1:${await freePort()}` } };
+  const program = `
+    const { startStoreMember } = await import(${JSON.stringify(import.meta.resolve("../src/node.ts"))});
+    const { putRequest } = await import(${JSON.stringify(import.meta.resolve("@quorate/store"))});
+    for (let start = 0; start < 3; start++) {
+      const member = await startStoreMember(${JSON.stringify(settings)});
+      const put = (_, at) => member.execute(putRequest({ key: Buffer.from(String(at % 10)) }));
+      for (let round = 0; round < 3; round++) await Promise.all(Array.from({ length: 1000 }, put));
+      await member.compact(member.store.revision, false);
+      const { store } = member;
+      while (store.flushing || store.pendingEntries === 0 || store.durableIndex() < store.appliedIndex) {
+        if (!store.flushing && store.durableIndex() < store.appliedIndex) store.flush();
+        await new Promise(setImmediate);
+      }
+      await member.stop();
+    }
+    console.log("stopped");`;
+  const { stdout, stderr } = spawnSync(process.execPath, ["-e", program], {
+    encoding: "utf8",
+    timeout: 60_000,
+  });
+  assert.equal(stdout, "stopped\n", stderr);
 });

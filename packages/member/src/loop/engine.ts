@@ -110,7 +110,7 @@ export class Engine implements LoopContext {
   private readonly appendThrottle: AppendThrottle;
   private readonly ticker: Ticker;
   private readonly applier: Applier;
-  private readonly flusher: StateFlusher;
+  readonly flusher: StateFlusher;
   private readonly reads: Reads;
   private readonly recovery: Recovery;
   private readonly leadership: LeadershipWatch;
