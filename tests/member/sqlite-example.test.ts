@@ -6,10 +6,12 @@ import assert from "node:assert/strict";
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import type { MemberStatus } from "@quorate/member";
 import { restoreMember } from "@quorate/member/node";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 import { sqlite } from "../../examples/sqlite/sqlite.ts";
 
 const example = resolve(import.meta.dirname, "../../examples/sqlite");
@@ -44,7 +46,7 @@ test("the SQLite example: has each acknowledged command once after kills, an upg
     upgraded,
     readFileSync(join(example, "main.ts"), "utf8")
       .replace('"./sqlite.ts"', '"./sqlite.mjs"')
-      .replace('"quorate"', JSON.stringify(import.meta.resolve("@quorate/quorate"))),
+      .replace('"quorate"', JSON.stringify(library)),
   );
   let [program, token] = [join(example, "main.ts"), "first"];
   const start = (at: number): void => {
@@ -88,12 +90,14 @@ test("the SQLite example: has each acknowledged command once after kills, an upg
     await execute(`blob-${at}`, "INSERT INTO blobs VALUES (zeroblob(1e6))");
   const acknowledged: string[] = [];
   const order = (id: string) => execute(id, "INSERT INTO orders VALUES (?, now_ms())", id);
-  let slowestMs = 0;
+  let [slowestMs, isStarting] = [0, false];
   const load = Array.from({ length: callers }, async (_, caller) => {
     for (let serial = 0; isLoaded; serial++) {
       const startMs = performance.now();
       if ((await order(`${caller}-${serial}`)) !== true) acknowledged.push(`${caller}-${serial}`);
       slowestMs = Math.max(slowestMs, performance.now() - startMs);
+      // At full speed, the load would take the CPU time that a starting member needs.
+      if (!isDrill && isStarting) await delay(100);
     }
   });
   const step = async (name: string, work: () => Promise<unknown>): Promise<void> => {
@@ -110,8 +114,10 @@ test("the SQLite example: has each acknowledged command once after kills, an upg
     const exits = await Promise.all(which.map(async (at) => processes[at]?.stop(signal)));
     for (const exit of exits) assert.equal(exit?.code, signal === "SIGTERM" ? 0 : null, outputs());
     between?.();
+    isStarting = true;
     for (const at of which) start(at);
     for (const at of which) await query(at, "SELECT 1");
+    isStarting = false;
   };
 
   for (const which of [[0], [1, 2], all])

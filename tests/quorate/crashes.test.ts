@@ -10,6 +10,7 @@ import { type TestContext, test } from "node:test";
 import type { Worker } from "node:worker_threads";
 import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 
 const log = { write: () => undefined };
 
@@ -40,7 +41,7 @@ async function makeDeployment(context: TestContext, expect: number) {
     },
     /** Runs replicas in one process, which writes a key, and runs `ending` when it gets a line. */
     spawn: (numbers: readonly number[], ending: string, options: JoinOptions = {}): Subprocess => {
-      const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+      const program = `const { join } = await import(${JSON.stringify(library)});
         const all = ${JSON.stringify(numbers.map((at) => ({ ...optionsOf(at), ...options })))};
         const [cluster] = await Promise.all(all.map(join));
         await cluster.put("kept", "yes");

@@ -9,6 +9,7 @@ import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 
 const takePermit = "await cluster.semaphore(name, { limit: 1 }).acquire()";
 
@@ -45,7 +46,7 @@ async function makeDeployment(context: TestContext, expect = 0) {
       ending = "",
       options: JoinOptions = {},
     ): Promise<Subprocess> => {
-      const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+      const program = `const { join } = await import(${JSON.stringify(library)});
         const thread = new Promise((resolve) => process.once("worker", resolve));
         const name = ${JSON.stringify(name)};
         const cluster = await join({ ...${JSON.stringify({ ...optionsOf(0), ...options })}, onError() {} });

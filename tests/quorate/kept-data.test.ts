@@ -6,6 +6,7 @@ import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 
 const log = { write: () => undefined };
 
@@ -46,7 +47,7 @@ test("the data of one replica outlast close() only with a dataDir", async (conte
 
 test("a killed process restarts in its dataDir", async (context) => {
   const dataDir = joinPath(scratch(context), "data");
-  const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+  const program = `const { join } = await import(${JSON.stringify(library)});
     const cluster = await join(${JSON.stringify({ dataDir })});
     await cluster.put("key", "kept");
     process.kill(process.pid, "SIGKILL");`;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, join } from "@quorate/quorate";
 import { freePort, Subprocess, scratch, until } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 
 const yearly = "0 2 1 1 *";
 const options = { log: { write: () => undefined }, name: "one" };
@@ -139,7 +140,7 @@ test("stored schedules and a change outlast a killed process, with authenticatio
     await first.auth.enable();
   }
   const settings = { dataDir, clientPort: 0, credentials: { username: "app", password: "secret" } };
-  const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+  const program = `const { join } = await import(${JSON.stringify(library)});
     const cluster = await join(${JSON.stringify(settings)});
     const { schedules } = cluster;
     for (const name of ["changed", "removed"]) cluster.schedule(name, "${yearly}", () => {});

@@ -6,7 +6,9 @@ import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { program } from "@quorate/testkit/fixtures/processes";
 import { isDrill } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
@@ -52,8 +54,7 @@ async function quorate(args: readonly string[], dataDir: string): Promise<string
 
 /** In a process of its own, because the callers keep this one busy. */
 async function snapshot(...args: string[]): Promise<void> {
-  const main = resolve(example, "../../packages/cli/src/main.ts");
-  await using command = new Subprocess([process.execPath, main, "snapshot", ...args]);
+  await using command = new Subprocess([process.execPath, program, "snapshot", ...args]);
   assert.equal((await command.ended).code, 0, command.output);
 }
 
@@ -65,6 +66,7 @@ async function deploy(context: TestContext) {
     url: `http://127.0.0.1:${port}`,
     dataDir: join(folder, `data-${at}`),
     process: undefined as unknown as Subprocess,
+    listening: Promise.resolve(""),
     start(release: string): Promise<string> {
       const env = {
         ...{ PEERS: peerPorts.map((each) => `127.0.0.1:${each}`).join(), SECRET: "a secret of some length" },
@@ -74,7 +76,7 @@ async function deploy(context: TestContext) {
         env: { ...process.env, ...env },
       });
       all.push(this.process);
-      return this.process.line("listening");
+      return (this.listening = this.process.line("listening"));
     },
   }));
   const at = (number: number) => replicas[number % replicas.length] ?? assert.fail();
@@ -99,11 +101,11 @@ async function deploy(context: TestContext) {
 type Deployment = Awaited<ReturnType<typeof deploy>>;
 
 /** Books until `stop`. A caller without a response repeats its order at the next replica. */
-function startLoad(context: TestContext, { at }: Deployment) {
+function startLoad(context: TestContext, { at, replicas }: Deployment) {
   /** The acknowledged seat of each order. */
   const seats = new Map<number, number>();
   const counts = { orders: 0, repeats: 0 };
-  let isStopped = false;
+  let [isStopped, goal] = [false, 0];
   const book = async (order: number, first: number): Promise<number> => {
     let next = first;
     return until(async () => {
@@ -123,13 +125,16 @@ function startLoad(context: TestContext, { at }: Deployment) {
     while (!isStopped) {
       const order = counts.orders++;
       seats.set(order, await book(order, caller));
+      // At full speed, the load would take the CPU time that a starting replica needs.
+      if (!isDrill && seats.size >= goal)
+        await Promise.race([delay(100), Promise.allSettled(replicas.map(({ listening }) => listening))]);
     }
   };
   const ended = Promise.all(Array.from({ length: callers }, call));
   const reach = (count: number) => Promise.race([ended, until(() => seats.size >= count)]);
   return {
     ...{ seats, counts, book },
-    step: () => reach(seats.size + ordersPerStep),
+    step: () => reach((goal = seats.size + ordersPerStep)),
     stop: () => ((isStopped = true), ended),
   };
 }
