@@ -7,6 +7,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, globSync, readFileSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
+import { connect } from "@quorate/client";
 import { scratch } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
@@ -23,7 +24,7 @@ type Cli = (...args: readonly string[]) => Promise<string>;
 const folder = join(import.meta.dirname, "releases");
 const releases = globSync("*/data.tgz", { cwd: folder }).map((file) => dirname(file));
 const options = { timeout: 60_000 };
-assert.ok(releases.length >= 2);
+assert.ok(releases.length >= 7);
 
 async function succeed(...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand(args);
@@ -97,3 +98,23 @@ for (const release of releases)
       assert.deepEqual(pairs(await readState(cli)), pairs(expected));
     });
   });
+
+test(
+  "the stored schedules of a444b5a4 are listed, and their counting key continues",
+  options,
+  async (context) => {
+    const { dir } = unpack(context, "a444b5a4");
+    renameSync(join(dir, "data"), join(dir, "a"));
+    const member = await onlyMember(dir);
+    await serveHere(context, [...member.flags, "--encryption-keys-file", join(dir, "keys")]);
+    await using client = await connect({ endpoints: [member.client] });
+    const created = async () => (await client.get("/quorate/finished-schedule//created"))?.version;
+    assert.equal(await created(), 3);
+    await client.schedules.set("fourth", new Date("2099-01-01T00:00Z"), { handler: "remind" });
+    assert.equal(await created(), 4);
+    assert.deepEqual(
+      (await client.schedules.list()).map(({ name, next }) => [name, next?.getUTCFullYear()]),
+      ["first", "fourth", "third"].map((name) => [name, 2099]),
+    );
+  },
+);

@@ -1,24 +1,28 @@
 /**
- * The flags of 0.6.0 are still accepted, and the data of every release's clusters are still readable.
+ * The flags of 0.7.0 are still accepted, and the data of every release's clusters are still readable.
  */
 
 import assert from "node:assert/strict";
 import { execFile, execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { findPackageJSON } from "node:module";
+import { basename, dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { findFlag } from "@quorate/daemon/config";
+import { Store } from "@quorate/store";
+import { LmdbBackend } from "@quorate/store/lmdb";
 import { freePorts, scratch } from "@quorate/testkit";
-import { program as launcher, onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
+import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
+import { bundleTestedProgram } from "../../scripts/package/tested-program.ts";
 import { extractCommit } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { releases, unpack } from "./released.ts";
 
-test("every flag of every command of 0.6.0 is still accepted", () => {
+test("every flag of every command of 0.7.0 is still accepted", () => {
   const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
     // `--flag` is a placeholder in the help.
@@ -28,7 +32,7 @@ test("every flag of every command of 0.6.0 is still accepted", () => {
     for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
     return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
   };
-  const table = unpack(join(import.meta.dirname, "releases/202f1600"), "flags.tsv").toString();
+  const table = unpack(join(import.meta.dirname, "releases/a444b5a4"), "flags.tsv").toString();
   const rows = table
     .trim()
     .split("\n")
@@ -77,23 +81,34 @@ for (const released of releases.filter((folder) => existsSync(join(folder, "embe
   test(`an application written against ${basename(released)} runs unchanged on the data that it left`, async (context) => {
     const dir = scratch(context);
     extract(released, "embedded.tar", dir);
-    // The application imports MAIN/dist/index.js, and runs MAIN/dist/main.js.
-    mkdirSync(join(dir, "dist"));
-    writeFileSync(
-      join(dir, "dist/index.js"),
-      `export * from ${JSON.stringify(import.meta.resolve("../../packages/quorate/src/index.ts"))};`,
-    );
-    writeFileSync(join(dir, "dist/main.js"), `import ${JSON.stringify(launcher)};`);
+    // The application imports the files in MAIN/dist.
+    const bundled = process.env["TESTED_QUORATE"] ?? (await bundleTestedProgram());
+    const MAIN = dirname(findPackageJSON(bundled, import.meta.url) ?? assert.fail());
     const { stdout } = await promisify(execFile)(
       process.execPath,
       [join(released, "embedded.mjs"), "check", dir],
       {
-        env: { ...process.env, MAIN: dir },
+        env: { ...process.env, MAIN },
         signal: context.signal,
       },
     );
     assert.match(stdout, /^ok: /m);
   });
+
+test("the start record of a444b5a4 has the time at which its application founded the cluster", async (context) => {
+  const dir = scratch(context);
+  extract(join(import.meta.dirname, "releases/a444b5a4"), "embedded.tar", dir);
+  const backend = new LmdbBackend({ path: join(dir, "r0/state/data.mdb") });
+  try {
+    assert.deepEqual(new Store({ backend }).startRecord, {
+      atMs: Date.parse("2027-01-08T13:21:13.683Z"),
+      lostRevision: 1,
+      due: null,
+    });
+  } finally {
+    await backend.close();
+  }
+});
 
 type State = {
   readonly header: { readonly revision: number };

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Records what a release stores, as a fixture for ../released-data.test.ts.
-# Usage: record.sh CHECKOUT NAME [PORT]. CHECKOUT is the release with its dependencies installed; PORT and PORT + 1 must be free.
+# Usage: record.sh BUILD NAME [PORT]. BUILD is the folder that `node tests/support/previous-release.ts COMMIT` prints.
+# PORT and PORT + 1 must be free.
 set -euo pipefail
-checkout=$(realpath "$1")
+build=$(realpath "$1")
 output=$(dirname "$(realpath "$0")")/$2
 client=http://127.0.0.1:${3:-23400}
 peer=http://127.0.0.1:$((${3:-23400} + 1))
-program=("$checkout/node_modules/.bin/node" "$checkout/packages/cli/bin/quorate.js")
+program=(node "$build/packages/cli/bin/quorate.js")
 quorate() { "${program[@]}" "$@" --endpoints "$client"; }
 
 work=$(mktemp -d)
@@ -16,13 +17,9 @@ cd "$work"
 mkdir -p fixture "$output"
 cd fixture
 
-# The first release has neither encryption nor the registry.
-flags=()
-if [ -d "$checkout/packages/registry" ]; then
-  (umask 077 && echo "fixture $(printf 'a test key, which is not secret.' | base64)" >keys)
-  flags=(--encryption-keys-file keys --encrypted-prefixes secret/)
-fi
-"${program[@]}" serve --name a --data-dir data --snapshot-count 5 "${flags[@]}" \
+(umask 077 && echo "fixture $(printf 'a test key, which is not secret.' | base64)" >keys)
+"${program[@]}" serve --name a --data-dir data --snapshot-count 5 \
+  --encryption-keys-file keys --encrypted-prefixes secret/ \
   --listen-client-urls "$client" --advertise-client-urls "$client" \
   --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" --initial-cluster "a=$peer" >../log 2>&1 &
 member=$!
@@ -40,9 +37,15 @@ quorate put secret/token "open sesame"
 quorate put leased yes --lease "$(quorate lease grant 315360000 | cut -d ' ' -f 2)"
 quorate role add reader
 quorate role grant-permission reader read colour
-if [ "${#flags[@]}" -gt 0 ]; then
-  quorate registry register web --id web-1 --address 192.0.2.1 --port 8080 --tags blue
-fi
+quorate registry register web --id web-1 --address 192.0.2.1 --port 8080 --tags blue
+# Three schedules are created and two remain, so the counting key differs from their number.
+node --input-type=module --eval '
+  const { connect } = await import(process.argv[1]);
+  await using client = await connect({ endpoints: [process.argv[2]] });
+  for (const name of ["first", "removed", "third"])
+    await client.schedules.set(name, new Date("2099-01-01T00:00Z"), { handler: "remind", argument: name });
+  await client.schedules.get("removed").remove();
+' "$build/dist/index.js" "$client"
 quorate get "" --from-key -w json >state.json
 quorate snapshot save snapshot.db
 quorate export export.jsonl
