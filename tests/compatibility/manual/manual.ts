@@ -1,30 +1,20 @@
 /**
- * The snippets and examples of 0.6.0's manual compile and run with the packed package of this checkout. The tests are part of
+ * The snippets and examples of 0.7.0's manual compile and run with the packed package of this checkout. The tests are part of
  * tests/packaging/package.test.ts, because two builds cannot run at once, and because the tutorial has fixed ports.
  */
 
 import assert from "node:assert/strict";
-import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { before, describe, test } from "node:test";
 import type { PackageTestContext } from "../../packaging/client-package.ts";
 import { compileSnippets, documentsIn, editSnippet, snippetsOf } from "../../packaging/snippets.ts";
-import { extractCommit } from "../../support/previous-release.ts";
+import { extractCommit, release } from "../../support/previous-release.ts";
 import { type Break, breaks } from "./breaks.ts";
 import { type Manual, runs } from "./runs.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
-/** Release 0.6.0. */
-const commit = "202f1600";
 const limit = { timeout: 240_000 };
-
-/** The READMEs of these packages describe internals, and import modules that the package does not export. */
-const internalPages = new Set(
-  [
-    ...["bytes", "consul", "dashboard", "doctor", "etcd-api"],
-    ...["registry", "storage", "store", "store-member", "tracing"],
-  ].map((name) => `packages/${name}/README.md`),
-);
 
 function editFile(file: string, edit: (text: string) => string): void {
   writeFileSync(file, edit(readFileSync(file, "utf8")));
@@ -49,23 +39,23 @@ export function describeReleasedManual(
   async function openManual(name: string, applied: readonly Break[]): Promise<Manual> {
     const folder = project(name);
     await install(folder);
+    // An upgraded project need not have this optional package.
+    rmSync(join(folder, "node_modules/esbuild"), { force: true });
     for (const library of ["fastify", "@verrou"])
       symlinkSync(join(root, "node_modules", library), join(folder, "node_modules", library));
-    extractCommit(commit, folder, ["*.md", "examples"]);
-    // 0.6.0's examples/README.md prescribes this for a copy of an example.
-    for (const file of globSync("examples/**/*.ts", { cwd: folder }))
-      editFile(join(folder, file), (text) =>
-        text.replaceAll('"@quorate/quorate"', '"quorate"').replaceAll('"@quorate/', '"quorate/'),
-      );
+    extractCommit(release, folder, ["*.md", "examples"]);
     for (const one of applied) applyEdit(folder, one);
-    const pages = documentsIn(folder).filter((page) => !internalPages.has(page));
-    return { folder, env, freePorts, snippets: snippetsOf(pages, folder) };
+    // The README of an internal package imports it by its workspace name, which is not published.
+    const snippets = snippetsOf(documentsIn(folder), folder).filter(
+      ({ text }) => !text.includes('"@quorate/'),
+    );
+    return { folder, env, freePorts, snippets };
   }
 
   const compile = (manual: Manual): Promise<string> =>
     compileSnippets(manual, manual.snippets, manual.folder);
 
-  describe("the manual of 0.6.0", () => {
+  describe("the manual of 0.7.0", () => {
     let manual: Manual;
     before(async () => {
       manual = await openManual("manual", breaks);

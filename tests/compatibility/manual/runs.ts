@@ -1,4 +1,4 @@
-/** Runs the programs of 0.6.0's manual, as its pages describe. */
+/** Runs the programs of 0.7.0's manual, as its pages describe. */
 
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
@@ -72,13 +72,14 @@ async function untilResponse(
   method: string,
   url: string,
   expected: RegExp,
+  body: string | null = null,
 ): Promise<void> {
   let text = "";
   const explain = (): string =>
     [`${expected} from ${url}`, text, ...servers.map(({ output }) => output)].join("\n");
   await until(async () => {
     if (servers.some(({ pid }) => pid === null)) assert.fail(explain());
-    text = await fetch(url, { method }).then((response) => response.text(), String);
+    text = await fetch(url, { method, body }).then((response) => response.text(), String);
     return expected.test(text);
   }, explain);
 }
@@ -92,24 +93,30 @@ async function startCluster(manual: Manual, context: TestContext, example: strin
   return { supervisor, one: `http://127.0.0.1:${http[0]}`, other: `http://127.0.0.1:${http[1]}` };
 }
 
-/** Runs examples/replicated-app. A single replica gets no settings. */
-async function runReplicas(
-  manual: Manual,
-  context: TestContext,
-  count: number,
-  hasDataDir: boolean,
-): Promise<void> {
+/** Starts replicas of an example that is configured by variables, and founds their cluster. A single replica runs `--alone`. */
+async function startReplicas(manual: Manual, context: TestContext, example: string, count: number) {
   const [httpPorts, peerPorts] = [await manual.freePorts(count), await manual.freePorts(count)];
   const PEERS = peerPorts.map((port) => `127.0.0.1:${port}`).join();
+  const folder = newDataDir(manual);
   const replicas = httpPorts.map((port, at) =>
-    start(manual, context, ["examples/replicated-app/app.ts"], {
-      // Temporary replicas keep their data in TMPDIR.
-      ...{ PORT: `${port}`, TMPDIR: newDataDir(manual) },
-      ...(count > 1 && { PEERS, PEER_PORT: `${peerPorts[at]}` }),
-      ...(hasDataDir && { DATA_DIR: newDataDir(manual) }),
+    start(manual, context, [`examples/${example}/app.ts`, ...(count > 1 ? [] : ["--alone"])], {
+      // A replica without a data directory keeps its data in TMPDIR.
+      ...{ PORT: `${port}`, TMPDIR: folder },
+      ...(count > 1 && { PEERS, PEER_PORT: `${peerPorts[at]}`, SECRET: "a secret for this trial" }),
+      ...(count > 1 && { DATA_DIR: join(folder, "quorate-data", `${at}`) }),
     }),
   );
+  if (count > 1) {
+    await Promise.all(replicas.map((replica) => replica.line("quorate init")));
+    await outputOf(start({ ...manual, folder }, context, [join(manual.folder, command), "init"]));
+  }
   await Promise.all(replicas.map((replica) => replica.line("listening on")));
+  return { replicas, httpPorts };
+}
+
+/** Runs examples/replicated-app. */
+async function runReplicas(manual: Manual, context: TestContext, count: number): Promise<void> {
+  const { replicas, httpPorts } = await startReplicas(manual, context, "replicated-app", count);
   await untilResponse(replicas, "PUT", `http://127.0.0.1:${httpPorts[0]}/beta`, /^on/);
   await untilResponse(replicas, "GET", `http://127.0.0.1:${httpPorts.at(-1)}`, /Hello from the beta/);
   for (const event of ["heartbeat", "billing-finished", "consuming"])
@@ -283,11 +290,40 @@ export const runs: readonly Run[] = [
     },
   },
   {
-    title: "examples/replicated-app runs alone, and as three replicas with and without data directories",
+    title: "examples/replicated-app runs alone, and as three replicas",
     covers: under("examples/replicated-app/"),
     async run(manual, context) {
-      await runReplicas(manual, context, 1, false);
-      for (const hasDataDir of [true, false]) await runReplicas(manual, context, 3, hasDataDir);
+      for (const count of [1, 3]) await runReplicas(manual, context, count);
+    },
+  },
+  {
+    title: "examples/seat-booking gives a repeated order its first seat",
+    covers: under("examples/seat-booking/"),
+    async run(manual, context) {
+      const { replicas, httpPorts } = await startReplicas(manual, context, "seat-booking", 3);
+      const [one, two, three] = httpPorts.map((port) => `http://127.0.0.1:${port}/hamlet`);
+      for (const url of [one, two])
+        await untilResponse(replicas, "PUT", `${url}/order-1`, /^\{"seat":1\}/, "Ada");
+      await untilResponse(replicas, "PUT", `${three}/order-2`, /^\{"seat":2\}/, "Bob");
+      await untilResponse(replicas, "GET", `${one}`, /"Ada".*"Bob"/);
+    },
+  },
+  {
+    title: "examples/sqlite runs a repeated statement once, and makes a backup",
+    covers: under("examples/sqlite/"),
+    async run(manual, context) {
+      const [port, peerPort] = await manual.freePorts(2);
+      const peer = `127.0.0.1:${peerPort}`;
+      const flags = ["--listen", peer, "--join", peer, "--port", `${port}`, "--data-dir", newDataDir(manual)];
+      const member = start(manual, context, ["examples/sqlite/main.ts", ...flags]);
+      const post = (path: string, body: object, expected: RegExp): Promise<void> =>
+        untilResponse([member], "POST", `http://127.0.0.1:${port}/${path}`, expected, JSON.stringify(body));
+      const insert = { id: "order-42", sql: "INSERT INTO orders VALUES (?, now_ms())", values: ["lamp"] };
+      for (const statement of [{ id: "table", sql: "CREATE TABLE orders (item, atMs)" }, insert, insert])
+        await post("execute", statement, /^[[{]/);
+      await post("query", { sql: "SELECT item FROM orders" }, /^\[\{"item":"lamp"\}\]/);
+      await post("backup", {}, /\.backup"/);
+      assert.deepEqual(await member.stop("SIGTERM"), cleanExit);
     },
   },
   {
