@@ -2,7 +2,7 @@
  * The same loads on a past release and on the current commit, with the defaults of small containers. What the release served within
  * the container's memory, the current commit must serve too.
  *
- * `QUORATE_DRILL_RELEASE` names another commit than that of 0.6.0. `QUORATE_DRILL_CASES` selects titles by a regular expression.
+ * `QUORATE_DRILL_RELEASE` names another commit than that of 0.7.0. `QUORATE_DRILL_CASES` selects titles by a regular expression.
  */
 
 import assert from "node:assert/strict";
@@ -80,7 +80,7 @@ test(`containers: no call is rejected that ${commit} served`, {
   skip,
   timeout: 3_600_000,
 }, async (context) => {
-  const [released, current] = [builtRelease(context, commit), builtRelease(context, "HEAD")];
+  const [released, current] = [builtRelease(commit), builtRelease("HEAD")];
   const cases = [256, 1024].flatMap((limitMiB): Case[] => [
     ...Object.keys({ ...loads, ...registryLoads }).map((load) => ({
       kind: "server" as const,

@@ -1,4 +1,4 @@
-/** Real processes of a past release are replaced: those of 0.6.0 one at a time under writes, and older ones all at once. */
+/** Real processes of a past release are replaced: those of 0.7.0 one at a time under writes, and older ones all at once. */
 
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
@@ -8,12 +8,14 @@ import { createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { assertKept, write } from "../support/acknowledged-writes.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { commits, releasedProgram } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
 const snapshotCount = 50;
+const recovery = ["--archive-auto-recover", "--archive-outage-limit", "8s"];
+const plain = "--archive-encrypt=false";
 
 async function makeMembers(context: TestContext, isSelfForming: boolean, flags: readonly string[]) {
   const dir = scratch(context);
@@ -61,9 +63,7 @@ async function upgrade(
   isSelfForming: boolean,
   hasArchive = false,
 ): Promise<void> {
-  const flags = hasArchive
-    ? ["--archive", scratch(context), "--archive-auto-recover", "--archive-outage-limit", "8s"]
-    : [];
+  const flags = hasArchive ? ["--archive", scratch(context), ...recovery, plain] : [];
   const members = await makeMembers(context, isSelfForming, flags);
   type Member = (typeof members)[number];
   const endpoints = ["--endpoints", members.map(({ url }) => url).join()];
@@ -132,18 +132,15 @@ async function upgrade(
   );
 }
 
-const launcherOf = (context: TestContext, commit?: string): string =>
-  join(previousRelease(context, commit), "packages/cli/bin/quorate.js");
-
 const bootstraps = [
   ["a static member list", false],
   ["--join", true],
 ] as const;
 
-test("a rolling upgrade from 0.6.0 keeps every member and every acknowledged write", {
+test("a rolling upgrade from 0.7.0 keeps every member and every acknowledged write", {
   timeout: 600_000,
 }, async (context) => {
-  const previous = launcherOf(context);
+  const previous = releasedProgram();
   for (const [bootstrap, isSelfForming] of bootstraps)
     await context.test(`with ${bootstrap}`, { timeout: 300_000 }, (inner) =>
       upgrade(inner, previous, isSelfForming),
@@ -151,23 +148,22 @@ test("a rolling upgrade from 0.6.0 keeps every member and every acknowledged wri
 });
 
 test(
-  "a rolling upgrade from 0.6.0 and back, with an archive, loses nothing",
+  "a rolling upgrade from 0.7.0 and back, with an archive, loses nothing",
   { timeout: 600_000 },
-  (context) => upgrade(context, launcherOf(context), true, true),
+  (context) => upgrade(context, releasedProgram(), true, true),
 );
 
-test("a plain archive of 0.6.0 gets a secret during a rolling upgrade", {
+test("a plain archive of 0.7.0 gets a secret during a rolling upgrade", {
   timeout: 300_000,
 }, async (context) => {
   const [url, secretFile] = [scratch(context), join(scratch(context), "secret")];
   writeFileSync(secretFile, "the secret of the archive\r\n");
   const strict = ["--archive-secret-file", secretFile];
-  const both = [...strict, "--archive-encrypt=false"];
-  const flags = ["--archive", url, "--archive-auto-recover", "--archive-outage-limit", "8s"];
-  const members = await makeMembers(context, true, flags);
+  const both = [...strict, plain];
+  const members = await makeMembers(context, true, ["--archive", url, ...recovery]);
   const endpoints = ["--endpoints", members.map((member) => member.url).join()];
-  const previous = launcherOf(context);
-  await Promise.all(members.map((member) => member.start(previous)));
+  const previous = releasedProgram();
+  await Promise.all(members.map((member) => member.start(previous, [plain])));
   const listed = (await runCommand(["member", "list", ...endpoints])).stdout.split("\n");
   let keys = 0;
   for (const changed of members) {
@@ -235,24 +231,24 @@ async function upgradeStopped(context: TestContext, previous: string, isSelfForm
 test("a cluster of 0.3.0 upgrades with all members stopped, keeps its data, and accepts writes", {
   timeout: 600_000,
 }, async (context) => {
-  const previous = launcherOf(context, "557648e");
+  const previous = releasedProgram(commits["0.3.0"]);
   for (const [bootstrap, isSelfForming] of bootstraps)
     await context.test(`with ${bootstrap}`, { timeout: 300_000 }, (inner) =>
       upgradeStopped(inner, previous, isSelfForming),
     );
 });
 
-test("a member of 0.4.0 and a new one reject each other, and the new one's log names the upgrade through 0.6.0", {
+test("a member of 0.6.0 and a new one reject each other, and the new one's log names the upgrade through 0.7.0", {
   timeout: 300_000,
 }, async (context) => {
-  const previous = launcherOf(context, "0e20403");
+  const previous = releasedProgram(commits["0.6.0"]);
   const [old = assert.fail(), upgraded = assert.fail()] = await makeMembers(context, false, []);
   // Two of the three members would be a majority.
   const [oldProcess, newProcess] = [old.launch(previous), upgraded.launch(program)];
   const rejection = '"cause":"noCommonVersion"';
   await oldProcess.line(rejection);
   // The first line of the log has the member's own version, so only the message of a rejection counts.
-  await newProcess.line(new RegExp(`${rejection}.*"msg":".*0\\.6\\.0`));
+  await newProcess.line(new RegExp(`${rejection}.*"msg":".*0\\.7\\.0`));
   for (const { client } of [old, upgraded])
     await assert.rejects(client.put("key", "", { timeoutMs: 2000 }), { name: "ClientError" });
 });

@@ -209,8 +209,8 @@ for (const [what, released, own] of [
   ["the second line", old, steps[1]],
   ["the same two lines", steps[0], steps[0]],
 ] as const)
-  test(`secret rotation: a member of 0.6.0 works with a list if it has ${what}`, limit, async (context) => {
-    const release = await releasedLibrary(context);
+  test(`secret rotation: a member of 0.7.0 works with a list if it has ${what}`, limit, async (context) => {
+    const release = await releasedLibrary();
     const { start } = await makeDeployment(context, 2);
     const [one, other] = await Promise.all([
       start(0, { secret: released }, release),

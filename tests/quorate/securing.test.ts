@@ -11,7 +11,7 @@ import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { Inquirer, makeNodeClock } from "@quorate/transport";
 import { type Acknowledged, assertKept, write } from "../support/acknowledged-writes.ts";
 import { onlyInDrills } from "../support/drill.ts";
-import { previousRelease, releasedLibrary } from "../support/previous-release.ts";
+import { builtRelease, releasedLibrary } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
 
@@ -46,7 +46,7 @@ for (const [kind, isReleased] of [
   ["temporary replicas", true],
   ["temporary replicas", false],
 ] as const)
-  test(`securing: ${kind} of ${isReleased ? "0.6.0" : "this release"} keep serving, and keep every write`, {
+  test(`securing: ${kind} of ${isReleased ? "0.7.0" : "this release"} keep serving, and keep every write`, {
     ...limit,
     skip:
       (!isReleased || kind === "replicas with an archive") &&
@@ -54,7 +54,7 @@ for (const [kind, isReleased] of [
   }, async (context) => {
     const replicas: current.JoinedCluster[] = [];
     context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
-    const first = isReleased ? await releasedLibrary(context) : current;
+    const first = isReleased ? await releasedLibrary() : current;
     const [folder, ports] = [useFolder(context), await freePorts(3)];
     const peers = ports.map((port) => `127.0.0.1:${port}`);
     const archive = {
@@ -81,9 +81,7 @@ for (const [kind, isReleased] of [
       const writing = write(cluster, `${writes.push(acknowledged)}`, acknowledged, signal);
       return { cluster, acknowledged, stopWriting: () => (stopped.abort(), writing) };
     };
-    const writers = await Promise.all(
-      [0, 1, 2].map((at) => start(at, isReleased ? {} : { insecure: true }, first)),
-    );
+    const writers = await Promise.all([0, 1, 2].map((at) => start(at, { insecure: true }, first)));
     const untilWritten = (through: typeof writers) => {
       const wanted = through.map(({ acknowledged }) => acknowledged.size + 5);
       return until(() => through.every(({ acknowledged }, at) => acknowledged.size >= (wanted[at] ?? 0)));
@@ -105,14 +103,14 @@ for (const [kind, isReleased] of [
   });
 
 test("securing: a temporary replica that is killed at each step resumes its data", limit, async (context) => {
-  const released = joinPath(previousRelease(context), "packages/quorate/src/index.ts");
+  const released = joinPath(builtRelease(), "dist/index.js");
   useFolder(context);
   const [port] = await freePorts(1);
   const own = import.meta.resolve("@quorate/quorate");
-  const steps = [{}, { insecure: true }, ...deploys];
+  const steps = [{ insecure: true }, { insecure: true }, ...deploys];
   for (const [at, access] of steps.entries()) {
     const place = { peers: `127.0.0.1:${port}`, expect: 1, host: "127.0.0.1", port };
-    const options = { ...place, ...(at > 0 && { temporary: true }), ...access };
+    const options = { ...place, temporary: true, ...access };
     const program = `const { join } = await import(${JSON.stringify(at === 0 ? released : own)});
       const cluster = await join(${JSON.stringify(options)});
       console.log("start", await cluster.counter("starts").add());`;
@@ -122,14 +120,15 @@ test("securing: a temporary replica that is killed at each step resumes its data
 });
 
 test("securing: an archive passes from each step to the next across a full stop", limit, async (context) => {
-  const released = await releasedLibrary(context);
+  const released = await releasedLibrary();
   useFolder(context);
   const [port] = await freePorts(1);
   const archive = { url: scratch(context), secret: "the archive's own secret", autoRecover: true };
   const place = { peers: `127.0.0.1:${port}`, expect: 1, host: "127.0.0.1", port, archive, log };
   // The first deploy is rolled back once.
-  for (const [at, access] of [null, deploys[0], null, ...deploys].entries()) {
-    const { join } = access === null ? released : current;
+  const open = { insecure: true };
+  for (const [at, access] of [open, deploys[0], open, ...deploys].entries()) {
+    const { join } = access === open ? released : current;
     await using replica = await join({ ...place, bootstrap: "auto", signal: context.signal, ...access });
     assert.equal((await replica.get("step"))?.text(), at === 0 ? undefined : `${at - 1}`);
     await replica.put("step", `${at}`);
@@ -138,10 +137,10 @@ test("securing: an archive passes from each step to the next across a full stop"
 
 const definition = { initial: { count: 0 }, commands: { add: (state: { count: number }) => ++state.count } };
 
-test("securing: members of startMember() from 0.6.0 keep their quorum and state", limit, async (context) => {
+test("securing: members of startMember() from 0.7.0 keep their quorum and state", limit, async (context) => {
   const members: Awaited<ReturnType<typeof start>>[] = [];
   context.after(() => Promise.allSettled(members.map((one) => one.stop())));
-  const released = await releasedLibrary(context);
+  const released = await releasedLibrary();
   const [folder, ports] = [scratch(context), await freePorts(3)];
   const peers = Object.fromEntries(ports.map((port, at) => [`m${at}`, `127.0.0.1:${port}`]));
   const start = (at: number, access: object, { startMember, defineMachine } = current) =>

@@ -1,4 +1,4 @@
-/** An application whose replicas move from 0.6.0 to this code, one at a time. */
+/** An application whose replicas move from 0.7.0 to this code, one at a time. */
 
 import assert from "node:assert/strict";
 import { join as joinPath } from "node:path";
@@ -12,7 +12,7 @@ import { releasedLibrary } from "../support/previous-release.ts";
 async function makeDeployment(context: TestContext, hasArchive = false) {
   const replicas: JoinedCluster[] = [];
   context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
-  const released = await releasedLibrary(context);
+  const released = await releasedLibrary();
   const [folder, ports] = [scratch(context), await freePorts(3)];
   const { TMPDIR } = process.env;
   context.after(() =>
@@ -21,13 +21,14 @@ async function makeDeployment(context: TestContext, hasArchive = false) {
   process.env["TMPDIR"] = folder;
   const events: unknown[] = [];
   const diskless = hasArchive
-    ? { archive: { url: scratch(context), autoRecover: true } }
+    ? { archive: { url: scratch(context), autoRecover: true, encrypt: false } }
     : { temporary: true };
   const open = async (version: typeof join, at: number, hasDataDir: boolean): Promise<JoinedCluster> => {
     const cluster = await version({
       startTimeoutMs: 60_000,
       ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, host: "127.0.0.1", port: ports[at] },
       secret: "a secret of some length",
+      ...(version === released.join && { bootstrap: "auto" }),
       ...(hasDataDir ? { dataDir: joinPath(folder, String(at)) } : diskless),
       log: { write: (_level, _message, fields) => void events.push(fields?.["event"]) },
       // No election on a busy machine: a write that meets one has an unknown outcome.
@@ -54,7 +55,7 @@ test("an upgrade of one replica at a time keeps the data, and hands a singleton 
   };
   await Promise.all([0, 1, 2].map((at) => start(released.join, at)));
   await until(() => holder >= 0);
-  // Replica 0 is temporary. The second time, it hands its vote to a leader of 0.6.0.
+  // Replica 0 is temporary. The second time, it hands its vote to a leader of 0.7.0.
   for (const [step, at] of [0, 0, 1, 2].entries()) {
     assert.equal(await replicas[at]?.counter("steps").add(), step + 1);
     await replicas[at]?.close();
@@ -78,7 +79,7 @@ for (const [kind, hasDataDir, hasArchive] of [
   ["replicas with an archive", false, true],
   ["temporary replicas", false, false],
 ] as const)
-  test(`a rolling upgrade of ${kind} from 0.6.0 loses no acknowledged write`, {
+  test(`a rolling upgrade of ${kind} from 0.7.0 loses no acknowledged write`, {
     timeout: 300_000,
   }, async (context) => {
     const { replicas, released, open, untilRedundant } = await makeDeployment(context, hasArchive);

@@ -9,7 +9,7 @@ import { type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { cheapPasswords, quorate, run } from "@quorate/testkit/fixtures/processes";
-import { previousRelease } from "../support/previous-release.ts";
+import { releasedProgram } from "../support/previous-release.ts";
 
 const ready = /"event":"ready"/;
 const credentials = { username: "root", password: "the first password" };
@@ -137,9 +137,9 @@ test("quorate init names a missing password, and with --insecure founds an open 
   assert.equal((await served(0)).length, 4);
 });
 
-test("a cluster of 0.6.0 stays open through an upgrade, and admits a replacement without the password", async (context) => {
+test("a cluster of 0.7.0 stays open through an upgrade, and admits a replacement without the password", async (context) => {
   const { dir, start, served, login, noFile } = await machinesFor(context, 3, "join");
-  const released = join(previousRelease(context), "packages/cli/bin/quorate.js");
+  const released = releasedProgram();
   const members = [0, 1, 2].map((at) => start(at, [], released));
   for (const member of members) await member.line(ready);
   for (const [at, flags] of [login, noFile, noFile].entries()) {
@@ -152,12 +152,12 @@ test("a cluster of 0.6.0 stays open through an upgrade, and admits a replacement
   }
 });
 
-test("a member of a cluster that was founded with a password rolls back to 0.6.0, and still requires it", async (context) => {
+test("a member of a cluster that was founded with a password rolls back to 0.7.0, and still requires it", async (context) => {
   const { endpoints, start, served, login } = await machinesFor(context, 1, "static");
   const member = start(0, login);
   await member.line(ready);
   await member.stop("SIGKILL");
-  await start(0, [], join(previousRelease(context), "packages/cli/bin/quorate.js")).line(ready);
+  await start(0, [], releasedProgram()).line(ready);
   assert.deepEqual(await served(0), []);
   await using client = await connect({ endpoints, credentials });
   await client.put("a", "1");

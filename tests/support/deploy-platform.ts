@@ -145,10 +145,8 @@ export class Platform {
       };
       const own = this.optionsOf(host);
       const place = own.dataDir === undefined ? { temporary: true } : { bootstrap: "auto" as const };
-      // A past release knows neither option.
-      const isCurrent = this.entry === this.options.entry;
       const env = {
-        ...this.events.env(this.entry, { ...options, ...(isCurrent && place), ...own }),
+        ...this.events.env(this.entry, { ...options, ...place, ...own }),
         ...{ TMPDIR: folder, WRITE_EVERY_MS: String(this.writeEveryMs) },
       };
       const child = new Subprocess([process.execPath, appPath], { env });

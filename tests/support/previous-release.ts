@@ -1,77 +1,103 @@
-/** Checkouts of past releases, from the Git history. */
+/**
+ * Builds of past releases, from the Git history. Each is made once, and kept in `node_modules/.cache`.
+ * `node tests/support/previous-release.ts [COMMIT…]` builds them ahead of the tests, and prints their folders.
+ */
 
 import { execFileSync, spawnSync } from "node:child_process";
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import type { TestContext } from "node:test";
+import { DatabaseSync } from "node:sqlite";
 import type * as current from "@quorate/quorate";
-import { scratch } from "@quorate/testkit";
 
 const root = resolve(import.meta.dirname, "../..");
+const cache = join(root, "node_modules/.cache/quorate-releases");
+const launchers = "packages/cli/bin";
+const buildMsMax = 600_000;
 
-/** The commit of 0.6.0, the oldest release that can share a cluster with this checkout. */
-export const release: string = "202f1600";
+/** The commits of the releases that tests run. */
+export const commits = { "0.7.0": "a444b5a4", "0.6.0": "202f1600", "0.3.0": "557648e" } as const;
+
+/** The last release, which is the only one that can share a cluster with this checkout. */
+export const release: string = commits["0.7.0"];
+
+/** The part of a release's own build that makes JavaScript. The rest needs its development tools. */
+const bundling = `
+import { readApi } from "./scripts/package/api.ts";
+import { bundle } from "./scripts/package/bundle.ts";
+import { bundledModules, writeEntries } from "./scripts/package/entries.ts";
+const root = process.cwd();
+const { subpaths } = readApi(root);
+await bundle(root + "/dist", bundledModules(root, subpaths));
+writeEntries(root + "/dist", subpaths);
+`;
 
 /**
  * Writes the files of a commit into `dir`: all, or those that match Git's `pathspecs`.
  * @throws Error if this clone does not have the commit
  */
 export function extractCommit(commit: string, dir: string, pathspecs: readonly string[] = []): void {
-  const archive = spawnSync("git", ["archive", commit, ...pathspecs], { cwd: root, maxBuffer: Infinity });
-  if (archive.status !== 0)
-    throw new Error(
-      `cannot read release ${commit} from the Git history (${archive.error?.message ?? String(archive.stderr).trim()}). ` +
-        'The compatibility tests need a full clone: run "git fetch --unshallow", or set "fetch-depth: 0" in a GitHub workflow.',
-    );
-  execFileSync("tar", ["-x", "-C", dir], { input: archive.stdout });
+  execFileSync("tar", ["-x", "-C", dir], { input: readHistory(commit, ["archive", commit, ...pathspecs]) });
 }
 
-/** Checks a commit out into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded. */
-function checkOut(commit: string, dir: string): void {
-  extractCommit(commit, dir);
-  const modules = join(dir, "node_modules");
-  mkdirSync(join(modules, "@quorate"), { recursive: true });
-  for (const name of readdirSync(join(root, "node_modules")))
-    if (!["@quorate", ".cache"].includes(name))
-      symlinkSync(join(root, "node_modules", name), join(modules, name));
-  for (const name of readdirSync(join(dir, "packages")))
-    symlinkSync(join(dir, "packages", name), join(modules, "@quorate", name));
+/**
+ * Returns the folder of a release's package, which tests must not change: `dist/index.js` is the library. Its dependencies are those of
+ * its own lockfile. The first call builds it, and blocks; so do the calls of other processes meanwhile.
+ * @throws Error if this clone does not have the commit, or the build fails
+ */
+export function builtRelease(commit: string = release): string {
+  const hash = String(readHistory(commit, ["rev-parse", "--verify", `${commit}^{commit}`])).trim();
+  const kept = join(cache, hash);
+  if (existsSync(kept)) return kept;
+  mkdirSync(cache, { recursive: true });
+  // SQLite's lock is the kernel's, so it ends with a process that is killed.
+  using lock = new DatabaseSync(`${kept}.lock`, { timeout: buildMsMax });
+  lock.exec("BEGIN EXCLUSIVE");
+  if (!existsSync(kept)) build(hash, kept);
+  return kept;
 }
 
-/** Returns a checkout of a release, which runs from its sources and is removed after the test. */
-export function previousRelease(context: TestContext, commit: string = release): string {
-  const dir = realpathSync(scratch(context));
-  checkOut(commit, dir);
-  // The variable names this checkout's thread, and the release's `join()` must run its own.
-  const file = join(dir, "packages/quorate/src/join/thread-file.ts");
-  if (existsSync(file))
-    writeFileSync(file, readFileSync(file, "utf8").replace("TESTED_QUORATE_THREAD", "RELEASED_THREAD"));
-  return dir;
+/** The launcher of a release's command. */
+export function releasedProgram(commit: string = release): string {
+  return join(builtRelease(commit), launchers, "quorate.js");
 }
 
-/** The root export of 0.6.0. Its `join` drops the options that the upgrade adds to a program. */
-export async function releasedLibrary(context: TestContext): Promise<typeof current> {
-  const library = (await import(
-    join(previousRelease(context), "packages/quorate/src/index.ts")
-  )) as typeof current;
-  const isKnown = ([name]: [string, unknown]): boolean => name !== "bootstrap" && name !== "temporary";
-  return {
-    ...library,
-    join: (options) => library.join(Object.fromEntries(Object.entries(options ?? {}).filter(isKnown))),
-  };
+/** The root export of the last release. */
+export async function releasedLibrary(): Promise<typeof current> {
+  return (await import(join(builtRelease(), "dist/index.js"))) as typeof current;
 }
 
-/** Like {@link previousRelease}, and builds the package: `dist/index.js` is the library, and `dist/main.js` the command. */
-export function builtRelease(context: TestContext, commit: string = release): string {
-  const dir = previousRelease(context, commit);
-  execFileSync(process.execPath, ["scripts/package/build.ts"], { cwd: dir, stdio: "pipe" });
-  return dir;
+function readHistory(commit: string, args: readonly string[]): Buffer {
+  const { status, stdout, stderr, error } = spawnSync("git", args, { cwd: root, maxBuffer: Infinity });
+  if (status === 0) return stdout;
+  throw new Error(
+    `cannot read release ${commit} from the Git history (${error?.message ?? String(stderr).trim()}). ` +
+      'The compatibility tests need a full clone: run "git fetch --unshallow", or set "fetch-depth: 0" in a GitHub workflow.',
+  );
+}
+
+function build(commit: string, kept: string): void {
+  // Node strips no types below node_modules, so the sources cannot be in the cache.
+  const sources = mkdtempSync(join(tmpdir(), "quorate-release-"));
+  const made = `${kept}.new`;
+  // A mutant in NODE_OPTIONS is meant for this checkout.
+  const options = { cwd: sources, env: { ...process.env, NODE_OPTIONS: "" }, stdio: "pipe" } as const;
+  try {
+    extractCommit(commit, sources, [":!tests", ":!packages/*/test/*"]);
+    const flags = ["--omit=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
+    execFileSync("npm", ["ci", ...flags], options);
+    execFileSync(process.execPath, ["--input-type=module", "--eval", bundling], options);
+    rmSync(join(sources, "node_modules/@quorate"), { recursive: true });
+    rmSync(made, { recursive: true, force: true });
+    for (const path of ["package.json", "dist", launchers, "node_modules"])
+      cpSync(join(sources, path), join(made, path), { recursive: true, verbatimSymlinks: true });
+    renameSync(made, kept);
+  } finally {
+    rmSync(sources, { recursive: true, force: true });
+  }
+}
+
+if (import.meta.main) {
+  const named = process.argv.slice(2);
+  for (const commit of named.length > 0 ? named : Object.values(commits)) console.log(builtRelease(commit));
 }

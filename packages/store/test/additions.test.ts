@@ -46,6 +46,14 @@ test("add: format 1 is stored as these bytes, and a later format is rejected", (
   assert.throws(() => decodeCommand(bytes.with(4, 2)), { code: "format" });
 });
 
+test("add: an addition that is appended unresolved has no effect", () => {
+  const { store } = new Driver();
+  const before = [store.revision, store.applyDigest];
+  const outcomes = store.apply([{ index: store.appliedIndex + 1, term: 1, command: add({ a: 1 }) }]);
+  assert.deepEqual(outcomes, [{ ok: false, code: "bad-command" }]);
+  assert.deepEqual([store.revision, store.applyDigest], before);
+});
+
 test("add: additions that are in the log together all succeed, and watches see puts", () => {
   const { driver, run } = startLeader();
   const watcher = driver.watch("a", { rangeEnd: b("z") });
