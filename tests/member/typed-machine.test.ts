@@ -131,7 +131,6 @@ test(
     });
     const deploy = await makeCluster(context, ["a", "b"]);
     const [a, firstB] = await Promise.all([deploy("a", timed), deploy("b", timed)]);
-    // Only such entries and snapshots are readable by 0.6.0.
     assert.deepEqual(Object.keys(await a.propose("context")), ["index"]);
     const startMs = Date.now();
     const nowMs = await a.propose("time", 1);

@@ -66,16 +66,15 @@ describe("a logout", () => {
     assert.equal(await absent.failure(range, { key }, rita), invalid);
   });
 
-  it("is not written while a member's release is unknown", async () => {
+  it("works while a member has never been reached", async () => {
     const kit = await authKit({ names });
     const { leader } = kit;
     const { member } = leader.storeMember;
     const rita = await loginAs(leader, "rita");
     await kit.time.advance(6000);
     await kit.time.run(member.addMember({ id: 99, name: "d", addresses: ["d:2380"] }, { as: "learner" }));
-    const { appliedIndex } = member;
-    assert.match(await failureOf(logOut(kit, leader, rita)), /^9 a member runs release 0.6.0, or has not/);
-    assert.equal(member.appliedIndex, appliedIndex);
+    await logOut(kit, leader, rita);
+    assert.equal(await leader.failure(range, { key }, rita), invalid);
   });
 
   it("of made-up tokens is limited, and does not hold up that of a real one", async () => {

@@ -17,7 +17,6 @@ import {
   type TxnRequest,
 } from "@quorate/store";
 import type { StoreCallOptions } from "./auth-calls.ts";
-import { canAdd } from "./protocol-gates.ts";
 
 export type CounterAdditionsDeps = {
   readonly member: Member<Outcome>;
@@ -32,15 +31,12 @@ type Added = { readonly revision: number; readonly outcomes: readonly AdditionOu
 
 /** Keeps the resolved command small, which has each key twice. */
 const keyBytesMax = 1024;
-/** How long an open gate is trusted. A stale result costs only entries without effect. */
-const gateMs = 1000;
 const contendedMs = 1000;
 const contendedKeysMax = 1000;
 
 /** See the top of this file. */
 export class CounterAdditions {
   private readonly deps: CounterAdditionsDeps;
-  private openUntilMs = Number.NEGATIVE_INFINITY;
   /** When a comparison of a value last failed, by the key's checksum. A collision costs only a pause. */
   private readonly failedAtMs = new Map<number, number>();
 
@@ -55,9 +51,9 @@ export class CounterAdditions {
   async add(all: readonly Addition[], options: StoreCallOptions): Promise<Result<Added>> {
     const { store, execute } = this.deps;
     const outcomes = all.map((): AdditionOutcome => "declined");
-    const additions = this.isOpen() ? all.filter((one) => this.mayPropose(one)) : [];
+    const additions = all.filter((one) => this.mayPropose(one));
     const outcome = additions.length === 0 ? null : await execute({ kind: "add", additions }, options);
-    // A leader of release 0.6.0 has appended the command unresolved.
+    // A leader that cannot read its store appends the command unresolved.
     if (outcome === null || (!outcome.ok && outcome.code === "bad-command"))
       return { ok: true, response: { revision: store.revision, outcomes } };
     if (!outcome.ok) return outcome;
@@ -75,12 +71,6 @@ export class CounterAdditions {
   isContended(key: Uint8Array): boolean {
     const atMs = this.failedAtMs.size === 0 ? undefined : this.failedAtMs.get(crc32c(key));
     return atMs !== undefined && this.deps.clock.now() - atMs < contendedMs;
-  }
-
-  private isOpen(): boolean {
-    const nowMs = this.deps.clock.now();
-    if (nowMs >= this.openUntilMs && canAdd(this.deps.member)) this.openUntilMs = nowMs + gateMs;
-    return nowMs < this.openUntilMs;
   }
 
   private mayPropose({ key }: Addition): boolean {

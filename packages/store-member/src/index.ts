@@ -6,7 +6,6 @@ export { ArchiveGate } from "./archive-gate.ts";
 export { assembleStoreMember, type StoreMemberSettings } from "./assemble.ts";
 export type { AuthListener, StoreCallOptions } from "./auth-calls.ts";
 export type { EncryptionSettings, EncryptionStatus } from "./encryption/value-encryption.ts";
-export { canEndTokens } from "./protocol-gates.ts";
 export {
   asServer,
   ConsistentNamespaces,

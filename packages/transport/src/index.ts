@@ -44,6 +44,6 @@ export type {
 } from "./transport.ts";
 export { TransportError, WireError } from "./transport-error.ts";
 export { ByteReader } from "./wire/byte-reader.ts";
-export { additionVersion, parseHandshake, tokenEndVersion } from "./wire/handshake.ts";
+export { parseHandshake } from "./wire/handshake.ts";
 export { Lane, type LaneName, laneName } from "./wire/lane.ts";
 export { decodeMessage, encodeMessage, messageBytes } from "./wire/message-codec.ts";

@@ -203,7 +203,7 @@ describe("admission", () => {
   });
 });
 
-it("a machine's identity follows the fields that release 0.6.0 reads, and fits beside the longest inquiry", () => {
+it("a machine's identity follows the other fields, and fits beside the longest inquiry", () => {
   const inquiry = {
     kind: "inquiry",
     clusterId: 1n,

@@ -123,13 +123,13 @@ describe("TCP admission", () => {
   });
 
   const upgradePath =
-    /upgrade it to 0\.6\.0 first, one member at a time, or stop all members and upgrade them together if they have disks\.$/;
+    /upgrade it to 0\.7\.0 first, one member at a time, or stop all members and upgrade them together if they have disks\.$/;
 
   test(
-    "a dialer before 0.6.0 is rejected, and both sides learn how to upgrade it",
+    "a dialer before 0.7.0 is rejected, and both sides learn how to upgrade it",
     {},
     async (network, one) => {
-      const old = await network.add(2, { versions: { min: 1, max: 5 } });
+      const old = await network.add(2, { versions: { min: 1, max: 6 } });
       old.transport.setPeers(new Map([[1, [one.address]]]));
       await until(() => old.of("refused-by-peer").length > 0);
       assert.equal(one.of("peer-refused")[0]?.cause, "noCommonVersion");
@@ -139,21 +139,21 @@ describe("TCP admission", () => {
     },
   );
 
-  test("a dialer learns how to upgrade an acceptor before 0.6.0", {}, async (network, one) => {
-    const old = await network.add(2, { versions: { min: 1, max: 5 } });
+  test("a dialer learns how to upgrade an acceptor before 0.7.0", {}, async (network, one) => {
+    const old = await network.add(2, { versions: { min: 1, max: 6 } });
     one.transport.setPeers(new Map([[2, [old.address]]]));
     await until(() => one.of("refused-by-peer").length > 0);
     assert.equal(one.of("refused-by-peer")[0]?.cause, "noCommonVersion");
     assert.match(one.of("refused-by-peer")[0]?.remedy ?? "", upgradePath);
   });
 
-  test("a peer of 0.6.0 gets version 6, and one of this release version 7", {}, async (network, one) => {
-    const peers = [await network.add(2, { versions: { min: 1, max: 6 } }), await network.add(3)];
+  test("a peer of 0.7.0 and one of this release get version 7", {}, async (network, one) => {
+    const peers = [await network.add(2, { versions: { min: 6, max: 7 } }), await network.add(3)];
     one.transport.setPeers(new Map(peers.map(({ address }, at) => [at + 2, [address]])));
     await until(() => [2, 3].every((id) => one.transport.stats(id)?.connected === true));
     assert.deepEqual(
       [2, 3].map((id) => one.transport.stats(id)?.protocolVersion),
-      [6, 7],
+      [7, 7],
     );
   });
 

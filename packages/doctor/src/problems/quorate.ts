@@ -127,7 +127,7 @@ export const quorateProblems: Problems = {
     cause: "their releases are too far apart",
     remedy: () => [
       "quorate version   # on both machines",
-      "upgrade all members to 0.6.0 first, or stop all members and upgrade them together",
+      "upgrade all members to 0.7.0 first, or stop all members and upgrade them together",
     ],
   },
   "bad-settings": {

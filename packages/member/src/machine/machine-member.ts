@@ -13,7 +13,6 @@ import {
 } from "@quorate/machine";
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
-import type { PeerStatus } from "../cluster/member-status.ts";
 import { ClockCheck } from "../disk/clock-check.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { CommandCheck } from "./command-check.ts";
@@ -51,8 +50,6 @@ export type MachineSession<Commands> = AsyncDisposable & {
 };
 
 const waitPollMs = 100;
-/** The first peer protocol whose members read entries with a time. */
-const stampProtocol = 7;
 
 /** A running member of a machine from `defineMachine`, created by `startMember({ machine })`. */
 export class MachineMember<State, Commands> {
@@ -213,20 +210,15 @@ export class MachineMember<State, Commands> {
       );
     const problem = id === undefined ? null : findIdProblem(id);
     if (problem !== null) throw definiteError("invalid", problem);
-    // Quorate 0.6.0 cannot read a time, so a machine gets one only after a command has needed it.
-    const hasClock = runner.ledger.nowMs > 0;
-    const isStamped = hasClock || needsTime || id !== undefined;
+    // A machine gets a time only after a command has needed it.
+    const isStamped = runner.ledger.nowMs > 0 || needsTime || id !== undefined;
     const stampMs = (isStamped ? checkedMs : undefined) ?? this.commandClock.stampMs(isStamped);
     const entry = runner.encode({ kind: "command", name, input, id, stampMs: stampMs ?? undefined }, true);
-    // A member of 0.6.0 confirms no clock, and all commands would wait for that.
-    if (stampMs === null && isStamped && !hasClock && this.findBlockingPeer(false) !== undefined)
-      await this.requireStampProtocol(false, options);
     if (stampMs === null)
       return this.commandClock.wait(options, async (found, left) => {
         if (typeof found === "number")
           return this.send(name, inputOf(entry), { ...left, id }, propose, needsTime, found);
         if (!isStamped && !left.signal?.aborted) return this.send(name, inputOf(entry), left, propose);
-        await this.requireStampProtocol(false, left);
         throw found;
       });
     if (id !== undefined && !runner.ledger.hasRoom(id, stampMs ?? 0))
@@ -234,9 +226,6 @@ export class MachineMember<State, Commands> {
         "too-many-requests",
         "the machine has no room for more IDs until earlier ones expire",
       );
-    // A needless await would let later commands overtake this one.
-    if (isStamped && !hasClock && this.findBlockingPeer(id !== undefined) !== undefined)
-      await this.requireStampProtocol(id !== undefined, options);
     const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
     if (!runner.has(name)) {
       await this.requireSwitch(inactive, options.signal).catch((error: unknown) => {
@@ -264,31 +253,6 @@ export class MachineMember<State, Commands> {
     throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {
       cause: outcome.cause,
     });
-  }
-
-  /** Code that reads `nowMs` cannot run on 0.6.0, so only an ID waits for the members whose release is unknown. */
-  private findBlockingPeer(waitsForAll: boolean): PeerStatus | undefined {
-    const peers = this.member.status().peers.filter(({ id }) => id !== this.member.id);
-    const old = peers.find(({ protocolVersion }) => (protocolVersion ?? stampProtocol) < stampProtocol);
-    return old ?? (waitsForAll ? peers.find(({ protocolVersion }) => protocolVersion === null) : undefined);
-  }
-
-  private async requireStampProtocol(
-    waitsForAll: boolean,
-    { timeoutMs, signal }: CallOptions,
-  ): Promise<void> {
-    const { member, clock, runner } = this;
-    const deadlineMs = clock.now() + (timeoutMs ?? member.limits.requestTimeoutMs);
-    while (runner.ledger.nowMs === 0 && member.isRunning && !signal?.aborted) {
-      const blocking = this.findBlockingPeer(waitsForAll);
-      if (blocking === undefined) return;
-      if (blocking.protocolVersion !== null || clock.now() >= deadlineMs)
-        throw definiteError(
-          "version-inactive",
-          `the first command with nowMs or an id needs a release after 0.6.0 on all members; upgrade, start or remove member ${blocking.name || blocking.id}`,
-        );
-      await pause(clock, waitPollMs);
-    }
   }
 
   private async requireSwitch(problem: string, signal: AbortSignal | undefined): Promise<void> {

@@ -33,7 +33,7 @@ const trialTimeoutMs = 20_000;
 /** A trial may also take this many times as long as the requesting member's own migration. */
 const trialSlowness = 5;
 
-/** A request is one of these numbers and a version. Release 0.6.0 takes `commands` for `version`. `ClockCheck` has the number 5. */
+/** A request is one of these numbers and a version. `ClockCheck` has the number 5. */
 const requestKind = { version: 0, pause: 1, trial: 2, resume: 3, commands: 4 } as const;
 
 /** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */

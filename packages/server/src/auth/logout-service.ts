@@ -6,9 +6,9 @@
  */
 
 import type { MemberClock } from "@quorate/member";
-import { RateLimit, RpcCode, RpcError } from "@quorate/rpc";
+import { RateLimit } from "@quorate/rpc";
 import { systemPrincipal } from "@quorate/store";
-import { canEndTokens, type StoreMember } from "@quorate/store-member";
+import type { StoreMember } from "@quorate/store-member";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import type { Authenticator } from "./authenticator.ts";
 import type { SignedTokens } from "./signed-tokens.ts";
@@ -37,8 +37,7 @@ export class LogoutService {
   /**
    * Resolves when the logout is committed. Each member then rejects the token, and ends its streams, as it applies the entry. A repeated
    * call does nothing.
-   * @throws RpcError `invalid auth token` if the token is malformed, or signed and expired; `failedPrecondition` unless all members
-   * are known to apply a logout; MemberError
+   * @throws RpcError `invalid auth token` if the token is malformed, or signed and expired; MemberError
    */
   async end(token: string, timeoutMs: number): Promise<void> {
     const { storeMember, authenticator, simple, signed } = this.deps;
@@ -48,11 +47,6 @@ export class LogoutService {
     await storeMember.confirm({ timeoutMs });
     // Disabling authentication has ended all simple tokens.
     if (authenticator.hasEnded(name) || (simple !== null && !storeMember.auth.view.enabled)) return;
-    if (!canEndTokens(storeMember.member)) {
-      const text =
-        "a member runs release 0.6.0, or has not been reached since this one started; upgrade, start or remove it";
-      throw new RpcError(RpcCode.failedPrecondition, text);
-    }
     if (parsed !== null && simple?.find(parsed) === null && !this.unknownLimit.take(""))
       throw etcdError("tooManyRequests");
     const command = { kind: "token-end", tokenDigest: Buffer.from(name, "base64") } as const;

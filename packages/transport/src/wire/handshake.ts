@@ -23,12 +23,8 @@ import type { Lane } from "./lane.ts";
 /** Protocol versions that a member speaks, both ends included. */
 export type VersionRange = { readonly min: number; readonly max: number };
 
-/** The protocol versions that this release supports. Release 0.6.0 speaks version 6. See "Versions" in the README. */
-export const protocolVersions: VersionRange = { min: 6, max: 7 };
-/** The first version whose members apply the command that ends a token. */
-export const tokenEndVersion = 7;
-/** The first version whose leaders resolve additions to counters. */
-export const additionVersion = 7;
+/** The protocol versions that this release supports. See "Versions" in the README. */
+export const protocolVersions: VersionRange = { min: 7, max: 7 };
 
 /** The dialer introduces itself. */
 export type Hello = {
@@ -43,7 +39,7 @@ export type Hello = {
   readonly incarnation: number;
   /** Where the dialer can be reached, `host:port`. */
   readonly addresses: readonly string[];
-  /** Identifies the state machine that the dialer replicates. Release 0.6.0 skips it. */
+  /** Identifies the state machine that the dialer replicates. */
   readonly machine?: string | undefined;
 };
 

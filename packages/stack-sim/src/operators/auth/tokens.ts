@@ -44,7 +44,7 @@ export async function checkTokens(round: Round, administrator: Administrator): P
     "a token with another index",
   );
   if (round.random.chance(300_000)) {
-    // Without a response, or with a member of an earlier release, nothing is promised.
+    // Without a response, nothing is promised.
     if ((await present(application, issuer, token, "/dashboard/logout")) !== 200) return;
     await round.insist(() => client.get("none", { endpoint: other.clientUrl }));
     await rejects(token, "a token that was logged out");

@@ -1,5 +1,5 @@
 /**
- * Connections that record how the store has added to counters, or that lack the service, as those to etcd and release 0.6.0 do.
+ * Connections that record how the store has added to counters, or that lack the service, as those to etcd do.
  */
 
 import { statusError } from "@quorate/client";
