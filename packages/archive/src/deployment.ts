@@ -1,7 +1,7 @@
 /**
  * Tells deployments apart that were given one archive by mistake. A *label* is a list of short hashes, separated by spaces: that of the
  * secret and the token, and, without a secret, `ca:HASH` for each trusted CA and `at:HASH` for each name of the peers. A deployment that
- * has a secret but admits nodes without one has the label of those nodes, so that release 0.6 accepts it, and `or:HASH` for the secret.
+ * has a secret but admits nodes without one has the label of those nodes, so that they accept it, and `or:HASH` for the secret.
  */
 
 import { createHmac } from "node:crypto";

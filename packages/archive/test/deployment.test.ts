@@ -29,7 +29,6 @@ test("deployment: insecure beside a secret shares an archive with the deploys be
     assert.deepEqual([hasLabel(both, labelOf(other)), hasLabel(other, labelOf(both))], [true, true]);
   assert.deepEqual([hasLabel(plain, labelOf(secured)), hasLabel(secured, labelOf(plain))], [false, false]);
   assert.equal(hasLabel({ ...plain, secret: "1b".repeat(32) }, labelOf(both)), false);
-  // Release 0.6 ignores the last word.
   assert.equal(labelOf(both), `${labelOf(plain)} or:${labelOf(secured)}`);
 });
 

@@ -127,8 +127,8 @@ export type ClusterView = {
   readonly self: string;
   readonly clusterId: string;
   readonly nowMs: number;
-  /** For the preconditions of a change that follows at once. Members of 0.6.0 issue none. */
-  readonly deadline?: string;
+  /** For the preconditions of a change that follows at once. */
+  readonly deadline: string;
   /** The voters of the current configuration. During joint consensus there are two sets, and each needs a majority. */
   readonly voters: readonly (readonly string[])[];
   readonly members: readonly KnownMember[];

@@ -64,7 +64,7 @@ function clusterOf(count: number, differences: Readonly<Record<string, Differenc
     };
   });
   return {
-    ...{ self: "a", clusterId: "1", nowMs: 0, alarms: [], user: null, mayAdminister: true },
+    ...{ self: "a", clusterId: "1", nowMs: 0, deadline: "", alarms: [], user: null, mayAdminister: true },
     voters: [ids],
     members,
   };

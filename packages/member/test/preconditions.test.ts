@@ -41,7 +41,7 @@ test("a member that is paused at any step of its isolation is not isolated after
   assert.deepEqual([...outcomes], ["rejected", "unknown", "done"]);
 });
 
-test("an isolated member rejects a late reinstatement, and accepts one of 0.6.0, which has no deadline", async () => {
+test("an isolated member rejects a late reinstatement, and is not reinstated without a deadline", async () => {
   const { cluster, one, other } = await started();
   await cluster.run(other.running.setStatus(one.id, "isolated"));
   const inquire = (more: object) =>
@@ -53,8 +53,9 @@ test("an isolated member rejects a late reinstatement, and accepts one of 0.6.0,
   await cluster.run(inquire({ deadline: null }));
   await cluster.advance(actionLifetimeMs);
   assert.match((await cluster.rejection(inquire({ deadline }))).message, /expired/);
-  assert.ok(one.running.isIsolated);
   await cluster.run(inquire({}));
+  assert.ok(one.running.isIsolated);
+  await cluster.run(inquire({ deadline: one.running.newDeadline() }));
   assert.equal(one.running.isIsolated, false);
 });
 

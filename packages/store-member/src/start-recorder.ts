@@ -4,8 +4,8 @@
  * The leader writes two entries in its own term: the skip to its clock, if that is due, and then the record. The mark is replicated and
  * only the record clears it, so after a crash the next leader begins again.
  *
- * Migration: release 0.6.0 applies the skip, but neither writes nor applies the record. So a follower with the mark asks its leader. It
- * repeats a record that the leader has, and writes one itself if the leader knows of none.
+ * Migration: a member that ran release 0.6.0 when the record was written has not applied it, and still has the mark. So a follower with
+ * the mark asks its leader, and repeats the record that the leader has.
  */
 
 import { pause } from "@quorate/foundation";
@@ -135,16 +135,10 @@ export class StartRecorder {
       await propose({ kind: "start-record", atMs, lostRevision: store.startRecord.lostRevision });
   }
 
-  /** Null from a leader of release 0.6.0. @throws MemberError */
-  private async askLeader(): Promise<StartRecord | null> {
+  /** @throws MemberError */
+  private async askLeader(): Promise<StartRecord> {
     const { member } = this.deps;
     const request = encodeStoreRequest({ kind: "start-record" });
-    try {
-      return decodeStartRecord(await member.request(member.lead, request, member.limits.requestTimeoutMs));
-    } catch (error) {
-      if (error instanceof MemberError && error.message.includes("does not support that request"))
-        return null;
-      throw error;
-    }
+    return decodeStartRecord(await member.request(member.lead, request, member.limits.requestTimeoutMs));
   }
 }

@@ -81,7 +81,7 @@ export async function restoreCluster(
     const isComplete = head.isReleased && options.target === null && revision === head.tip.revision;
     head = forSuccessor(head, host.wallNow(), isComplete);
     const loss = options.isAutomatic === true ? "recent-writes" : "any-writes";
-    // Members of release 0.6 may rejoin after an automatic recovery. Only a compaction tells their watchers of all lost revisions.
+    // Former members may rejoin after an automatic recovery. A compaction tells their watchers of all lost revisions.
     const keepsHistory = options.isAutomatic !== true && !handsOver;
     beginCluster(store, { ceiling: head.revisionCeiling, keepsHistory }, isComplete ? "nothing" : loss);
     await withNewLog(host, logDir, identity, (log) =>

@@ -28,7 +28,7 @@ type StatusRequest = {
   /** The member's own setting. A leader's query of a quiet voter has none of the following fields. */
   readonly retentionMs?: number;
   readonly access?: MemberAccess;
-  /** The IDs of the member's secrets. Release 0.6 does not send them. */
+  /** The IDs of the member's secrets. */
   readonly secretIds?: readonly string[];
   /** The member cannot use the archive, and asks the leader to test whether it can. */
   readonly needsTest?: boolean;
@@ -42,8 +42,8 @@ export type MemberAccess = "unable" | "able" | "unknown";
 type StatusResponse = {
   readonly archived: Archived;
   readonly leaseMs: number | null;
-  /** The age of the oldest write that is not archived. Release 0.6 does not send it. */
-  readonly lagMs?: number;
+  /** The age of the oldest write that is not archived. */
+  readonly lagMs: number;
   readonly problem: string | null;
   /** The name of the leader's bucket. */
   readonly name: string;
@@ -66,7 +66,7 @@ type LeaderStatusDeps = {
   /** Called when another member has missed objects. */
   readonly onLoss: () => void;
   /** This member's own state, for its responses as the leader. */
-  readonly describe: () => Omit<StatusResponse, "archived" | "name" | "access">;
+  readonly describe: () => Omit<StatusResponse, "archived" | "lagMs" | "name" | "access">;
   /** Called when another member waits for an upload. */
   readonly wake: () => void;
 };
@@ -196,7 +196,7 @@ export class LeaderStatus {
         "archive",
       );
       const response = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
-      const { archived, leaseMs, lagMs = 0, problem, name } = response;
+      const { archived, leaseMs, lagMs, problem, name } = response;
       this.isExempt = leaseMs === null;
       if (!isStopping && !this.deps.isSidelined())
         void this.comparison.compare(this.deps.cluster(), archived.index);

@@ -86,7 +86,7 @@ export class Api {
         "the cluster has changed, so the effect is no longer as shown; cancel, and choose the action again",
       );
     const preconditions = new URLSearchParams(shown.members);
-    if (cluster.deadline !== undefined) preconditions.set("deadline", cluster.deadline);
+    preconditions.set("deadline", cluster.deadline);
     const request = this.json(body, { [preconditionsHeader]: preconditions.toString() });
     try {
       return (await (await this.send(path, request, limitMs)).json()) as Result;

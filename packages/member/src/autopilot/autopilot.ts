@@ -490,7 +490,6 @@ export class Autopilot {
     const isTaken = (address: string): boolean => keys.has(addressKey(address));
     const isRunning = other.id === self || conditions.health(other.id) === "alive";
     const actual = other.id === self ? (advertised ?? other.addresses) : transport.addressesOf(other.id);
-    // Release 0.6.0 compares this wording when no member's status has the name.
     if (isRunning && other.name === name)
       throw definiteError(
         "name-exists",

@@ -60,8 +60,8 @@ export type IsolationDeps = {
 type Reinstatement = {
   readonly reinstate: NodeId;
   readonly by: string;
-  /** Null asks only for the member's clock. Members of 0.6.0 send none, and act on the first inquiry. */
-  readonly deadline?: Instant | null | undefined;
+  /** Null asks only for the member's clock. */
+  readonly deadline: Instant | null;
 };
 
 /** The delay that lets the confirming response leave before the links are closed. */
@@ -177,9 +177,8 @@ export class Isolation {
         heard.push(`${address}: ${first.text}`);
         continue;
       }
-      const { clock } = JSON.parse(decodeText(first.bytes)) as { readonly clock?: Instant };
-      const answer =
-        clock === undefined ? first : await inquire(address, question(checker.toClockOf(clock, deadline)));
+      const { clock } = JSON.parse(decodeText(first.bytes)) as { readonly clock: Instant };
+      const answer = await inquire(address, question(checker.toClockOf(clock, deadline)));
       if (!answer.ok)
         throw indeterminateError("timeout", `${describeMember(info)} did not confirm: ${answer.text}`);
       return this.untilAlive(id);
@@ -280,7 +279,11 @@ function decodeReinstatement(bytes: Uint8Array): Reinstatement | null {
   if (typeof question !== "object" || question === null || !("reinstate" in question)) return null;
   const { reinstate, by, deadline } = question as Reinstatement;
   if (!Number.isSafeInteger(reinstate)) return null;
-  return { reinstate, by: typeof by === "string" ? by.slice(0, byLengthMax) : "somebody", deadline };
+  return {
+    reinstate,
+    by: typeof by === "string" ? by.slice(0, byLengthMax) : "somebody",
+    deadline: deadline ?? null,
+  };
 }
 
 /** For members without a place of their own for it: they forget it with their process. */

@@ -51,7 +51,7 @@ export type AdminRequest =
       readonly options: StepDownOptions;
       readonly preconditions?: Preconditions | undefined;
     }
-  /** Reads the member's monotonic clock, as an `Instant`. Members of 0.6.0 reject it. */
+  /** Reads the member's monotonic clock, as an `Instant`. */
   | { readonly kind: "clock" }
   | { readonly kind: "plan-step-down"; readonly to?: NodeId }
   /** Queries how many entries each other member lags behind. Fails if `learner` is not ready to vote. */
@@ -439,13 +439,12 @@ export class PeerServer {
     return own;
   }
 
-  /** Null for a member of 0.6.0. @throws MemberError, always definite */
-  private async readClock(peer: NodeId, timeoutMs: number): Promise<Instant | null> {
+  /** @throws MemberError, always definite */
+  private async readClock(peer: NodeId, timeoutMs: number): Promise<Instant> {
     try {
       return (await this.send(peer, { kind: "clock" }, timeoutMs)) as Instant;
     } catch (error) {
       if (!(error instanceof MemberError)) throw error;
-      if (error.code === "refused") return null;
       throw error.definite
         ? error
         : definiteError(peer === this.engine.node.lead ? "no-leader" : "unreachable", error.message);
@@ -461,7 +460,7 @@ export class PeerServer {
     const own = request.preconditions.deadline;
     const reading = await this.readClock(peer, Math.ceil(checker.remainingMs(own)));
     checker.check(preconditions);
-    const deadline = reading === null ? undefined : checker.toClockOf(reading, own);
+    const deadline = checker.toClockOf(reading, own);
     return this.send(peer, { ...request, preconditions: { ...preconditions, deadline } }, timeoutMs);
   }
 

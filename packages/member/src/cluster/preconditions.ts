@@ -19,7 +19,7 @@ export type Instant = {
   readonly atMs: number;
 };
 
-/** The conditions of an action. One that is absent is not checked. Members of 0.6.0 ignore them all. */
+/** The conditions of an action. One that is absent is not checked. */
 export type Preconditions = {
   readonly deadline?: Instant | undefined;
   /** The leader that the operator saw; 0 if there was none. */
@@ -60,10 +60,9 @@ export class PreconditionChecker {
   }
 
   /** Converts another member's deadline to this process's clock. @throws MemberError */
-  async toOwnClock(deadline: Instant, readClock: () => Promise<Instant | null>): Promise<Instant> {
+  async toOwnClock(deadline: Instant, readClock: () => Promise<Instant>): Promise<Instant> {
     const before = this.now();
     const reading = await readClock();
-    if (reading === null) throw expired();
     return later(before, between(reading, deadline));
   }
 

@@ -34,7 +34,7 @@ export class ClockCheck {
   ) {
     this.member = member;
     this.host = host;
-    // Release 0.6.0 responds with one number, which must not pass for a time.
+    // The time is the second number, where 0.7.0 reads it.
     member.onRequest(async (_, request) =>
       respond === undefined || request[0] === clockRequestKind
         ? new ByteWriter().varint(0).varint(Math.floor(host.wallNow())).copy()

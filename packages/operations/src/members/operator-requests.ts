@@ -94,7 +94,7 @@ export async function requestOperator<Response>(
   throw new OperationError("failed", failures.join("; "));
 }
 
-/** Undefined from a member of 0.6.0, and from one that rejects the caller, as it then does with the change. */
+/** Undefined from a member that rejects the caller, as it then does with the change. */
 async function readPreconditions(access: OperatorAccess, endpoint: string): Promise<string | undefined> {
   const { body } = await access.request({ endpoint, path: "/nodes" });
   const deadline = (parse(body) as { readonly deadline?: string } | null)?.deadline;

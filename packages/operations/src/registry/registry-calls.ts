@@ -104,10 +104,8 @@ export class RegistryCalls<Connection extends RpcClient = RpcClient> {
     await this.call(methods.setNamespace, { name, ids });
   }
 
-  /** Sets whether a namespace is offered failing instances: `hide` or `offer`. @throws OperationError at an older member */
+  /** Sets whether a namespace is offered failing instances: `hide` or `offer`. */
   async setFailingMode(name: string, failing: string): Promise<void> {
-    if ((await this.namespaces()).some((each) => each.failing === ""))
-      throw new OperationError("failed", "this member always offers failing instances; upgrade it first");
     await this.call(methods.setNamespace, { name, failing });
   }
 

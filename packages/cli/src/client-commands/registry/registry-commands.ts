@@ -199,22 +199,12 @@ const failingMeanings: Readonly<Record<string, string>> = {
   offer: "protected instances stay in DNS and get the library's calls while too few healthy ones remain",
 };
 
-/** A member that reports no such setting always offers them. */
-function failingModeOf({ failing }: Pick<RegistryNamespace, "failing">): string {
-  return failing || "offer";
-}
-
-/** A member that reports no ID mode knows only `per-host`. */
-function idModeOf({ ids }: Pick<RegistryNamespace, "ids">): string {
-  return ids || "per-host";
-}
-
 const namespaceColumns: readonly Column<RegistryNamespace>[] = [
   { title: "NAMESPACE", cell: ({ name }) => plain(name) },
   { title: "MODE", cell: ({ mode }) => mode },
   { title: "SERVICES", isNumber: true, cell: ({ services }) => String(services) },
-  { title: "IDS", cell: idModeOf },
-  { title: "FAILING", cell: failingModeOf },
+  { title: "IDS", cell: ({ ids }) => ids },
+  { title: "FAILING", cell: ({ failing }) => failing },
   { title: "DESCRIPTION", isExtra: true, cell: ({ mode }) => meanings[mode] ?? "" },
 ];
 
@@ -281,8 +271,8 @@ With --failing offer, ${failingMeanings["offer"]}. They are still reported as cr
               name: each.name,
               mode: each.mode,
               services: each.services,
-              ids: idModeOf(each),
-              failing: failingModeOf(each),
+              ids: each.ids,
+              failing: each.failing,
             })),
         });
         return;
@@ -290,13 +280,13 @@ With --failing offer, ${failingMeanings["offer"]}. They are still reported as cr
       const known = all.find((each) => each.name === name) ?? {
         mode: "ap",
         services: 0,
-        ids: "",
-        failing: all[0]?.failing ? "hide" : "",
+        ids: "per-host",
+        failing: "hide",
       };
       // A change reaches the list a moment later.
       const present = mode === "" ? known.mode : mode;
-      const presentIds = ids === "" ? idModeOf(known) : ids;
-      const presentFailing = failing || failingModeOf(known);
+      const presentIds = ids === "" ? known.ids : ids;
+      const presentFailing = failing || known.failing;
       output.show({
         simple() {
           output.line(`${plain(name)} is ${meanings[present]}`);
