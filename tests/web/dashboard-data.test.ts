@@ -453,12 +453,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
         assert.doesNotMatch(text, /damaged/);
         await act("Pause", "once");
         assert.equal(await leaseOf(), lease);
-        const oldReplica = "/quorate/stored-schedule/mail/candidate/old";
-        await client.put(oldReplica, '{"replica":"old","candidate":"old","version":2}');
         await typeTimes("once", "@every 7d from 2999-01-07T09:00Z");
-        await submit("Change");
-        await browser.sees(/Nothing was changed: .* release 0.6.0/, "dialog");
-        await client.delete(oldReplica);
         await submitAndClose("Change");
         await sees("Stored schedules", /@every 7d from 2999-01-07T09:00:00.000Z/);
         await typeTimes("once", "@every 1h30m");

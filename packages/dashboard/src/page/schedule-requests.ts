@@ -3,12 +3,9 @@
  */
 
 import { ClientError } from "@quorate/client/error";
-import { escapeName } from "@quorate/client/key-layout";
 import {
-  checkReaders,
   comparedKeys,
   finishedUntil,
-  hasStart,
   leaseAfter,
   parseTiming,
   removalOf,
@@ -26,7 +23,7 @@ import {
 } from "@quorate/client/schedule-state";
 import type { Api } from "./api.ts";
 import { bytesOf, endOfPrefix, toBase64 } from "./bytes.ts";
-import { candidatesOf, nameOfGroup, stateOf } from "./coordination-records.ts";
+import { nameOfGroup, stateOf } from "./coordination-records.ts";
 import { type Group, readGroup } from "./key-groups.ts";
 
 /** A change that the user has confirmed. */
@@ -111,22 +108,11 @@ async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promis
       return put(withPause(before, action === "pause", nowMs));
     case "cancel":
       return put(withCancel(before, "dashboard", nowMs));
-    case "reschedule": {
-      const next = parseTiming(when, timezone, before.timezone, nowMs);
-      if (hasStart(next.timing.cron)) checkReaders(subject, candidatesOf(await ownerOf(api, group, before)));
-      return put(withReschedule(subject, before, next, nowMs));
-    }
+    case "reschedule":
+      return put(withReschedule(subject, before, parseTiming(when, timezone, before.timezone, nowMs), nowMs));
     case "remove":
       return [...(await removal(api, change)), ...remember(change, finishedUntil(before, nowMs))];
   }
-}
-
-/** The group with a schedule's candidate keys, which for a stored one is its handler's. */
-async function ownerOf(api: Api, group: Group, { handler }: ScheduleState): Promise<Group> {
-  if (handler === undefined) return group;
-  const name = bytesOf(escapeName(handler));
-  const path = Uint8Array.of(...group.path.subarray(0, -group.name.length - 1), ...name, ...bytesOf("/"));
-  return readGroup(api, { ...group, name, path });
 }
 
 async function removal(api: Api, { group, isStored }: ScheduleChange): Promise<readonly object[]> {

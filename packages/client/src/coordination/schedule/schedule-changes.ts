@@ -17,7 +17,7 @@ import {
 import { Slots } from "./slots.ts";
 import { canonicalText, checkedTiming, usesZone } from "./timing.ts";
 
-export { hasStart, shownText, usesZone, warningOf } from "./timing.ts";
+export { shownText, usesZone, warningOf } from "./timing.ts";
 
 /** A checked timing and its slots. */
 export type NewTiming = { readonly timing: Timing; readonly slots: Slots };
@@ -37,21 +37,6 @@ export const comparedKeys = [scheduleKeys.state, scheduleKeys.removed] as const;
 export function parseTiming(when: string, timezone: string, presentZone: string, nowMs: number): NewTiming {
   const timing = checkedTiming(canonicalText(when), usesZone(when) ? timezone : undefined, presentZone);
   return { timing, slots: new Slots(timing.cron, timing.timezone, nowMs) };
-}
-
-/**
- * Guards a timing that `hasStart`. A replica that cannot read it could not even record the end of its run. `candidates` are the
- * values of the candidate keys. Throws ClientError `failed-precondition`.
- */
-export function checkReaders(subject: string, candidates: readonly string[]): void {
-  if (!candidates.some((value) => value.endsWith(',"version":2}'))) return;
-  throw new ClientError(
-    "failed-precondition",
-    `${subject} cannot get an interval with a start while a replica of release 0.6.0 runs it`,
-    {
-      remedy: "upgrade all replicas first",
-    },
-  );
 }
 
 /** The record after `reschedule`. That of a declared schedule names the declaration. Throws ClientError `failed-precondition`. */

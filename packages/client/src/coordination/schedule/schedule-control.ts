@@ -13,7 +13,7 @@ import { readTiming, slotsOf } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
 import { parseState, scheduleKeys, withCancel } from "./schedule-state.ts";
 import { candidatesOf, infoOf, type ScheduleInfo, type ScheduleKeys } from "./schedule-status.ts";
-import { hasStart, type ScheduleTime } from "./timing.ts";
+import type { ScheduleTime } from "./timing.ts";
 
 /** Options of `reschedule`. */
 export type RescheduleOptions = {
@@ -87,9 +87,7 @@ export class ScheduleControl {
   async reschedule(when: ScheduleTime, options: RescheduleOptions = {}): Promise<void> {
     const { coordinator, record } = this;
     checkOptions("reschedule", options, { timezone: true });
-    const given = readTiming(when, options.timezone);
-    slotsOf(coordinator, given);
-    if (hasStart(given.cron)) await record.checkReaders();
+    slotsOf(coordinator, readTiming(when, options.timezone));
     await record.update(false, (state) => {
       // The record may still have the times of the previous deploy, and a change of those would end with this client's first write.
       const declared = Declaration.running(coordinator, this.name).at(-1)?.pendingTiming(state) ?? null;

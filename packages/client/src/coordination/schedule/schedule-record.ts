@@ -13,11 +13,11 @@ import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { busyError, explain, stoppedError } from "../errors.ts";
 import { FinishedNames, type NameHistory } from "./finished-names.ts";
-import { checkReaders, comparedKeys, leaseAfter } from "./schedule-changes.ts";
+import { comparedKeys, leaseAfter } from "./schedule-changes.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
 import { slotsOf } from "./schedule-options.ts";
 import { formatState, type ScheduleState, scheduleKeys, withPause, withRequest } from "./schedule-state.ts";
-import { candidatesOf, readRecord, type ScheduleKeys } from "./schedule-status.ts";
+import { readRecord, type ScheduleKeys } from "./schedule-status.ts";
 
 /** The keys of a declared or a stored schedule at one revision. */
 export type Found = {
@@ -108,18 +108,6 @@ export class ScheduleRecord {
     throw new ClientError("not-found", `there is no ${this.subject}`, {
       remedy: "check the name against schedules.list(); a single date is deleted soon after its run",
     });
-  }
-
-  /** Applies `checkReaders` to the replicas of the given handler, or else of this schedule. */
-  async checkReaders(handler?: string): Promise<void> {
-    const owner = handler ?? this.stateOf(await this.find()).handler;
-    const { keys } = await (owner === undefined
-      ? this.read("schedule", this.deps.name)
-      : this.read("stored-schedule", owner));
-    checkReaders(
-      this.subject,
-      candidatesOf(keys).map((key) => key.text()),
-    );
   }
 
   /** Implements `runNow`. */

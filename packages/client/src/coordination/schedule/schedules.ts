@@ -23,7 +23,7 @@ import { type Found, putOf } from "./schedule-record.ts";
 import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
 import { type Admission, StoredLimit } from "./stored-limit.ts";
-import { hasStart, type ScheduleTime } from "./timing.ts";
+import type { ScheduleTime } from "./timing.ts";
 
 /** Options of `schedules.set`. */
 export type StoredScheduleOptions = {
@@ -118,7 +118,6 @@ export class Schedules {
     const slots = slotsOf(coordinator, timing);
     // The time of the call, so that `new Date()` is not past after a slow read.
     const nowMs = coordinator.wallMs();
-    if (hasStart(timing.cron)) await record.checkReaders(handler);
     const attempt = async (found: Found) => {
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);

@@ -26,7 +26,7 @@ export type ScheduleTime = string | { readonly everyMs: number; readonly startAt
 /** An interval. `startMs` is its first slot, or null if it has always run. */
 export type Interval = { readonly everyMs: number; readonly startMs: number | null };
 
-/** The record's text of `@manual`: an expression that is over, so that a replica of 0.6.0 serves the requests too. */
+/** The record's text of `@manual`: an expression that is over. Migration: records have this text, and 0.7.0 reads no other. */
 export const manualText = "1 0 0 1 1 * 1970";
 
 const textLengthMax = 200;
@@ -60,7 +60,7 @@ export function checkedTiming(cron: string, timezone: string | undefined, presen
   return timing;
 }
 
-/** Describes a record's timing if it has two readings, as one from release 0.6.0 may; otherwise null. */
+/** Describes a record's timing if it has two readings; otherwise null. Migration: release 0.6.0 stored such timings. */
 export function warningOf({ cron, timezone, isZoneKept }: ScheduleState): string | null {
   // Any client can write a record.
   if (![cron, timezone].every((text) => typeof text === "string" && text.length <= textLengthMax))
@@ -74,11 +74,6 @@ export function warningOf({ cron, timezone, isZoneKept }: ScheduleState): string
 /** A record's text as a user writes it. */
 export function shownText(text: string): string {
   return text === manualText ? manualName : text;
-}
-
-/** Whether a record's text is an interval with a start, which release 0.6.0 cannot read. */
-export function hasStart(text: string): boolean {
-  return text.startsWith(intervalPrefix) && text.includes(startSeparator);
 }
 
 /** Whether the time zone has an effect on a timing's text. */
