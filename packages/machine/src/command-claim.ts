@@ -2,8 +2,8 @@
  * A claim lists the versions in which a proposer's code has its command. A member that lacks the command in such a version has other code
  * than its peers, and must stop. Without a claim it cannot know that: the command may belong to a version that is not active.
  *
- * A claim takes the place of an entry's initial state, as a state of version 0. Release 0.6.0 ignores that once the machine has begun, so
- * only then may an entry have a claim. Entries without one keep their outcome of that release.
+ * A claim takes the place of an entry's initial state, as a state of version 0. That place is unused once the machine has begun, so
+ * only then may an entry have a claim. Migration: entries of release 0.6.0 have none, and keep their outcome of that release.
  */
 
 import { type MachineVersion, versionsOf } from "./define-machine.ts";

@@ -9,7 +9,7 @@
  *  snapshot  "QMCH", format, change count, state; before it, if the machine has a clock: "QMCH", 2, the ledger's blocks, an empty block
  * ```
  *
- * Quorate 0.6.0 reads neither kind 3 nor a ledger, so they appear only after a command has used `nowMs` or an `id`.
+ * Kind 3 and the ledger appear only after a command has used `nowMs` or an `id`.
  *
  * Entries carry their proposer's initial state until it has applied one. The first entry in the log thus decides the initial state, even
  * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`. Later commands have a claim there; see `command-claim.ts`.

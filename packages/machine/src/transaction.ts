@@ -356,7 +356,7 @@ class Transaction implements ProxyHandler<object> {
 
 let allowsDeepComparison = false;
 
-/** Runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
+/** Migration: runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
 export function withFormerComparison<Result>(work: () => Result): Result {
   allowsDeepComparison = true;
   try {

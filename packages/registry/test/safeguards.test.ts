@@ -96,7 +96,6 @@ describe("hung instances", () => {
     await service.run(3500);
     const written = service.cluster.node(1).instance("default", "a");
     assert.ok(written?.protection);
-    // A member of 0.6.0 reads this status, and so reports no silent check as passing either.
     assert.equal(written.checks[0]?.status, "critical");
     assert.deepEqual(Object.keys(written.protection), ["sinceMs", "reason", "isOffered"]);
     const former: Instance = {

@@ -4,7 +4,7 @@
  * The leader knows the applied values and the additions that it has appended since, so it can predict the value that each addition will
  * meet. Each becomes a nested transaction that compares that value and puts the sum. So:
  *
- * - The log holds only what release 0.6.0 can apply, and permissions, watches and history are those of a put.
+ * - The log holds ordinary transactions, and permissions, watches and history are those of a put.
  * - Safety does not depend on the prediction. If another write comes first, the comparison fails, and that addition alone has no effect.
  */
 

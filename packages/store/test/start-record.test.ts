@@ -16,7 +16,7 @@ test("start record: format 1 is stored as these bytes, and a later format is rej
   assert.throws(() => decodeStartRecord(Uint8Array.of(2, 0, 0, 0)), { code: "format" });
 });
 
-test("start record: its entry is a skip with trailing bytes, and changes no revision or digest, as in release 0.6.0", () => {
+test("start record: its entry is a skip with trailing bytes, and changes no revision or digest", () => {
   const bytes = Uint8Array.of(1, 68, 0, 0, 5, 1, 172, 2, 7, 0);
   assert.deepEqual([[...encodeCommand(record)], decodeCommand(bytes)], [[...bytes], record]);
   const driver = new Driver();

@@ -14,7 +14,7 @@ test("token-end: format 1 is stored as these bytes, and a later format is reject
   assert.throws(() => decodeCommand(bytes.with(4, 2)), { code: "format" });
 });
 
-test("token-end: changes no revision or digest, as in release 0.6.0", () => {
+test("token-end: changes no revision or digest", () => {
   const driver = new Driver();
   const { store } = driver;
   driver.put("a");

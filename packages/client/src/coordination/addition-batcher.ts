@@ -29,7 +29,7 @@ export class AdditionBatcher {
     this.caller = caller;
   }
 
-  /** False for etcd and release 0.6.0, once they have rejected a call. */
+  /** False for etcd, once it has rejected a call. */
   get isAvailable(): boolean {
     return this.caller.settings.clock.now() >= this.missingUntilMs;
   }

@@ -99,7 +99,7 @@ export class Coordinator {
     return hasFakeDate(this.clock) ? 0 : this.caller.lostUntilMs;
   }
 
-  /** Whether no response has said if the store was restored. etcd and release 0.6.0 never do. */
+  /** Whether no response has said if the store was restored. etcd never does. */
   get hidesRestores(): boolean {
     return this.caller.lostUntilMs === 0;
   }

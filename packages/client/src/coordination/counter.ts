@@ -1,7 +1,7 @@
 /**
  * A durable counter whose concurrent additions share one write.
  *
- * The store adds where it can. A comparison of the value serves the rest: etcd, release 0.6.0, encrypted values, the batches of `next`,
+ * The store adds where it can. A comparison of the value serves the rest: etcd, encrypted values, the batches of `next`,
  * and every addition that may be an error.
  */
 

@@ -5,8 +5,7 @@
  * TTL is left of it. If unused leases were left to expire, an entry with a TTL of a day that is written every second could keep 86,400
  * leases in the cluster, so they are revoked.
  *
- * A map attaches entries only to leases that it has granted itself, and revokes no others. Release 0.6.0 does the same, so it never
- * revokes a shared lease, and its leases never have a second key.
+ * A map attaches entries only to leases that it has granted itself, and revokes no others.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";

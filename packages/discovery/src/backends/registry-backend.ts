@@ -137,7 +137,6 @@ export class RegistryBackend implements Backend {
       automatic: formerFence !== 0,
       role,
       formerFence,
-      // Members of 0.6.0 replace the holder of a role without it.
       keepRoleHolder: true,
     });
     const options = { endpoint, once: endpoint !== undefined, requiresLeader: this.mode === "cp" };

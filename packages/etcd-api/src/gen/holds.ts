@@ -280,7 +280,7 @@ export function readReleaseHoldResponse(reader: WireReader, message: ReleaseHold
   }
 }
 
-/** Cheaper forms of lease calls, for the clients of join(). They fall back to etcd's calls at a member of release 0.5. Not published. */
+/** Cheaper forms of lease calls, for the clients of join(). Not published. */
 export const holdsService = {
   name: "quorate.holds.Holds",
   methods: {

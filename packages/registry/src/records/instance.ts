@@ -165,7 +165,7 @@ export type Stamps = {
 export type Protection = {
   readonly sinceMs: number;
   readonly reason: string;
-  /** Its silence does not keep calls away: protection *fails open*. Release 0.6.0 ignores this, and offers no such instance. */
+  /** Its silence does not keep calls away: protection *fails open*. */
   readonly isOffered?: true;
 };
 

@@ -177,18 +177,16 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         .signed(command.revision);
       break;
     case "start-record":
-      // Release 0.6.0 stops at an unknown kind. It takes a skip with trailing bytes for malformed, and changes nothing.
+      // Migration: logs hold this and the next two commands as skips with trailing bytes, and 0.7.0 reads no other form.
       writer
         .u8(Kind.skip)
         .signed(0)
         .block(encodeStartRecord({ ...command, due: null }));
       break;
     case "token-end":
-      // Release 0.6.0 may meet this entry after a rollback. Like the start record, it is a skip with trailing bytes.
       writer.u8(Kind.skip).signed(tokenEndMark).u8(tokenEndFormat).block(command.tokenDigest);
       break;
     case "add":
-      // A leader of release 0.6.0 appends it unresolved, so this too is a skip with trailing bytes.
       writer.u8(Kind.skip).signed(addMark).u8(addFormat).varint(command.additions.length);
       for (const { key, amount } of command.additions) writer.block(key).signed(amount);
       break;

@@ -263,8 +263,8 @@ export type TokenEndCommand = {
 };
 
 /**
- * Adds to the decimal integers in several keys. The leader replaces it with a transaction (`../addition-resolver.ts`). If a leader of release
- * 0.6.0 appends it as it is, every member rejects it as `bad-command`. @internal
+ * Adds to the decimal integers in several keys. The leader replaces it with a transaction (`../addition-resolver.ts`). If it is
+ * appended as it is, every member rejects it as `bad-command`. @internal
  */
 export type AddCommand = {
   readonly kind: "add";

@@ -1,7 +1,7 @@
 /**
  * The record of the latest start that may have lost writes, such as a restore. It is no key: the key space stays as it was restored.
  *
- * It is stored as a sidecar, outside the digests. Release 0.6.0 therefore keeps it unread, and passes it on in snapshots.
+ * It is stored as a sidecar, outside the digests.
  */
 
 import { ByteWriter } from "@quorate/foundation/bytes";

@@ -69,8 +69,8 @@ export function isSkipped(keys: Omit<ReadableKeys, "visibleRevision">, revision:
 }
 
 /**
- * Like {@link isSkipped}, but also for the lower revisions that a restore has passed over. Commands must not depend on it, because release
- * 0.6.0 applies them by the narrower rule. Throws `corrupt`.
+ * Like {@link isSkipped}, but also for the lower revisions that a restore has passed over. Commands must not depend on it, because logs
+ * and members of earlier releases have the narrower rule. Throws `corrupt`.
  */
 export function isPassedOver(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
   return revision > 1 && keys.revision >= clockRevisionMin && isInGap(keys, revision);

@@ -124,7 +124,7 @@ export class CommandExecutor {
       case "reseal":
         return this.reencrypt(command);
       case "start-record":
-        // Not in the digest, which must equal that of a member of release 0.6.0.
+        // Not in the digest, which must equal that of a member of 0.7.0.
         this.setStartRecord({ atMs: command.atMs, lostRevision: command.lostRevision, due: null });
         this.sink({ kind: "start-recorded", atMs: command.atMs });
         return done({ kind: "compaction", revision: this.keys.revision });
@@ -132,7 +132,7 @@ export class CommandExecutor {
         this.sink({ kind: "auth-token-ended", tokenDigest: command.tokenDigest.slice() });
         return done({ kind: "auth", revision: this.keys.revision, authRevision: this.auth.meta.revision });
       case "add":
-        // No leader has resolved it. Members of release 0.6.0 reject it too.
+        // No leader has resolved it.
         return refused("bad-command");
       case "auth-authenticate":
         return this.authenticate(command, index);

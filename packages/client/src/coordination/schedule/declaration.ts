@@ -215,7 +215,7 @@ export class Declaration implements ScheduleSource {
     return rules;
   }
 
-  /** Only a new record may have a date that is past, by up to `graceMs`. Release 0.6.0 does not remember the dates that it has run. */
+  /** Only a new record may have a date that is past, by up to `graceMs`. Migration: release 0.6.0 did not remember the dates that it ran. */
   sinceMs(rules: ScheduleRules, isNew: boolean): number {
     const isDate = dateOf(rules) !== null;
     if (!isNew) return isDate ? this.declaredAtMs - 1_000 : this.declaredAtMs;

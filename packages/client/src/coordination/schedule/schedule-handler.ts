@@ -319,7 +319,7 @@ export class ScheduleHandler implements AsyncDisposable {
     let rules: ScheduleRules | null = null;
     const state = parseState(this.storedOf(prefix)?.text() ?? "");
     const source = {
-      // Release 0.6.0 stores a date without asking whether it has run.
+      // Migration: release 0.6.0 stored a date without checking whether it had run.
       isPrepared: state?.cursor !== 0 || state.remembered !== undefined,
       history: null as NameHistory | null,
       prepare: async () => {

@@ -29,8 +29,8 @@ export type ScheduleOptions = {
   /**
    * What happens to slots that no replica could run in time. `skip` runs only the latest slot, and only if it is at most `graceMs`
    * late. `latest` runs only the latest slot, however late it is. `all` runs every slot, in order, and is the only choice that
-   * runs the slots of a pause. Default: `"latest"`, or `"all"` for a recurring schedule with `at-least-once`. On etcd or release 0.6.0,
-   * which record no restore, the default with `at-most-once` skips a slot that is over `graceMs` late.
+   * runs the slots of a pause. Default: `"latest"`, or `"all"` for a recurring schedule with `at-least-once`. On etcd,
+   * which records no restore, the default with `at-most-once` skips a slot that is over `graceMs` late.
    */
   readonly missed?: "skip" | "latest" | "all";
   /**

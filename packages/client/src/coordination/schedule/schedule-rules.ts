@@ -92,7 +92,7 @@ type Recorder = Pick<ReplicaView, "replica" | "nowMs">;
 /** How many replaced timings may have slots waiting. */
 export const backlogMax = 16;
 
-/** Why the default skips a late slot on etcd, or on a member of 0.6.0. */
+/** Why the default skips a late slot on etcd. */
 export const hiddenRestoreReason = "it was late, and this store records no restore, so it may have run";
 const missedReason = "no replica could run it in time";
 const finishedReason = "an earlier schedule with this name may have run it";

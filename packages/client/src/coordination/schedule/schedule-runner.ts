@@ -624,7 +624,7 @@ function skippedError(subject: string, { slot, detail }: PastRun): ClientError {
     `${subject} skipped the slot ${new Date(slot).toISOString()}: ${detail}`,
     {
       remedy: detail.startsWith(hiddenRestoreReason)
-        ? 'call runNow() if the work is still needed; to run late slots, use members of Quorate newer than 0.6.0, or set missed: "latest" and accept a second run after a restore'
+        ? 'call runNow() if the work is still needed; to run late slots, use members of Quorate, or set missed: "latest" and accept a second run after a restore'
         : "call runNow() if the work is still needed",
     },
   );

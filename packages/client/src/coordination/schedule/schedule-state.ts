@@ -95,9 +95,9 @@ export type ScheduleState = Timing & {
   readonly timedAt?: number;
   /** The time zone is left from an earlier expression, and was not given with the present interval or date. */
   readonly isZoneKept?: true;
-  /** Oldest first. Replicas of 0.6.0 keep it, and leave its slots to the others. */
+  /** Oldest first. */
   readonly backlog?: readonly Backlog[];
-  /** The time that was last read from or written to {@link finishedFolder}. Replicas of 0.6.0 do neither. */
+  /** The time that was last read from or written to {@link finishedFolder}. Migration: release 0.6.0 stored none. */
   readonly remembered?: number;
   /** The handler of a stored schedule, and the JSON value that it gets. */
   readonly handler?: string;
@@ -117,7 +117,7 @@ const historyMax = 10;
 
 /** The start of a single date's text. */
 export const datePrefix = "@at ";
-/** The `version` in a candidate key. Release 0.6.0 has 2, and cannot read an interval with a start. */
+/** The `version` in a candidate key. A replica of 0.7.0 sets no interval with a start beside a key that has 2. */
 export const candidateVersion = 3;
 
 /** How long the key `removed` stays, for the replicas that are out of contact. */

@@ -5,7 +5,7 @@
  * the revisions since then is an upper bound.
  *
  * That leaves out the writes that other clients have in flight. So each new schedule also writes one empty key, whose version thus counts
- * them, and the store compares that version with the room that was left at the count. Release 0.6.0 neither writes nor reads the key.
+ * them, and the store compares that version with the room that was left at the count.
  */
 
 import type { Compare } from "@quorate/etcd-api";

@@ -29,7 +29,7 @@ export class Versions {
   }
 }
 
-/** Null for a key of release 0.6.0. */
+/** Null for a key without times. Any client can write one. */
 function readVersion(key: Pick<KeyValue, "json">): Version | null {
   const { cron, timezone, since } = fieldsOf(key);
   return typeof cron === "string" && typeof timezone === "string" && typeof since === "number"

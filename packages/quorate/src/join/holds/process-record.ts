@@ -9,7 +9,7 @@
  * | `holds2.TAG.PLACE.PID` | elsewhere, an empty file | if there is no such process |
  *
  * A worker thread's socket would close with the thread, while the rest of its process still works. So it writes its process ID. On Linux,
- * its PLACE also has the PID namespace, because the ID means nothing in another container. Release 0.6 discards such an entry.
+ * its PLACE also has the PID namespace, because the ID means nothing in another container.
  *
  * PLACE is the kernel's boot ID, or else the host name, with the entry's own device and inode. An entry with another PLACE proves nothing:
  * it is a copy, or from another machine, and its process may still run. The directory's lock is no proof either, because it belongs to

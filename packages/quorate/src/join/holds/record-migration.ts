@@ -1,5 +1,5 @@
 /**
- * Reads format 1 of the record of holds, which release 0.5 has left in a temporary directory.
+ * Migration: reads format 1 of the record of holds, which release 0.5 has left in a temporary directory.
  *
  * The file is `holds.json`, with `format`, `atMs` and `holds`. A hold is `[lease ID in decimal]`, or `[queue key in base64, revision]`.
  * A queue key ends with its lease's ID. A guest has the file in a folder of its own, with a socket that shows whether it still runs.
