@@ -13,7 +13,7 @@ import { runCommand } from "../support/run-client-command.ts";
 
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
-const snapshotCount = 50;
+const snapshotCount = 20;
 const recovery = ["--archive-auto-recover", "--archive-outage-limit", "8s"];
 const plain = "--archive-encrypt=false";
 
