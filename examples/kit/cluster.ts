@@ -125,7 +125,7 @@ class Cluster {
     this.screen.log(
       `  ${process.stdin.isTTY ? "press r, or run" : "send the line r to this program, or run"}`,
     );
-    this.screen.log(`  npx node ${member.args.join(" ")}`);
+    this.screen.log(`  node ${member.args.join(" ")}`);
   }
 
   private hint(): string {

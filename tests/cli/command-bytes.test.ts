@@ -51,24 +51,6 @@ describe("binary arguments", () => {
     assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "OK", "OK", ...listed, "1", "one"], stderr);
   });
 
-  test("arguments keep their bytes when the launcher switches to another Node", {
-    skip: !existsSync("/proc/self/cmdline"),
-  }, () => {
-    const launcher = `
-      const { replaceProcess } = await import(process.env.MODULE);
-      replaceProcess(process.execPath, [process.env.BIN, ...process.argv.slice(1)]);`;
-    const script = `
-      "$NODE" --input-type=module -e "$LAUNCHER" -- put "$(printf 'switched\\377')" one --endpoints "$CLIENT" &&
-      "$NODE" "$BIN" get switched --prefix --keys-only --endpoints "$CLIENT"`;
-    const module = new URL("../../packages/cli/bin/replace-process.js", import.meta.url).href;
-    const env = { NODE: process.execPath, BIN: program, CLIENT: client, LAUNCHER: launcher, MODULE: module };
-    const { stdout, stderr } = spawnSync("sh", ["-c", script], {
-      env: { PATH: process.env["PATH"], ...env },
-      encoding: "latin1",
-    });
-    assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "switched\xff"], stderr);
-  });
-
   test("under a package manager, bytes that are not UTF-8 are rejected", {
     skip: !existsSync("/proc/self/cmdline"),
   }, () => {

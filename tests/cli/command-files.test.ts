@@ -318,10 +318,8 @@ test(
 );
 
 test("a pipe on a low file descriptor, as zsh creates, survives Node's re-exec", withPipes, () => {
-  const replacer = JSON.stringify(new URL("../../packages/cli/bin/replace-process.js", import.meta.url));
-  const launcher = `import(${replacer}).then((own) => own.replaceProcess(process.execPath, process.argv.slice(1)))`;
   const script = 'echo "snapshot-count: many" | "$@" serve --config-file /dev/fd/3 3<&0 </dev/null';
-  const { stderr } = spawnSync("sh", ["-c", script, "sh", process.execPath, "-e", launcher, program], {
+  const { stderr } = spawnSync("sh", ["-c", script, "sh", process.execPath, program], {
     encoding: "utf8",
   });
   assert.match(stderr, /snapshot-count: many in \/dev\/fd\/3: the value must be a whole number/);

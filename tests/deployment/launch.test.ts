@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { copyFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { pathToFileURL } from "node:url";
 import { Subprocess, scratch } from "@quorate/testkit";
 import { onlyMember, program } from "@quorate/testkit/fixtures/processes";
 
 const root = resolve(import.meta.dirname, "../..");
-const replacer = join(root, "packages/cli/bin/replace-process.js");
 const ready = "ready to serve client requests";
 
 function start(context: TestContext, command: string, args: readonly string[]): Subprocess {
@@ -26,15 +24,6 @@ async function lastLine({ ended, lines }: Subprocess): Promise<string> {
   return lines.at(-1) ?? "";
 }
 
-/** A script that runs before `replaceProcess(path, args)` of the module. */
-function replacing(module: string, before: string, path: string, args: readonly string[]): string[] {
-  const call = `replaceProcess(${JSON.stringify(path)}, ${JSON.stringify(args)})`;
-  return [
-    "-e",
-    `${before}; import(${JSON.stringify(pathToFileURL(module))}).then(({ replaceProcess }) => ${call})`,
-  ];
-}
-
 test("a member stops when its parent npx or npm is terminated or killed", async (context) => {
   const dir = scratch(context);
   for (const [signal, command, ...args] of [
@@ -46,43 +35,6 @@ test("a member stops when its parent npx or npm is terminated or killed", async 
     await child.line(ready);
     child.signal(signal);
     assert.match(await lastLine(child), /"msg":"stopped"/, signal);
-  }
-});
-
-test("replaceProcess keeps the process ID, and passes arguments and environment", {
-  skip: process.platform === "win32" ? "Windows cannot replace a process" : false,
-}, async (context) => {
-  const told = "console.log(process.pid, process.argv[1], process.env.GIVEN)";
-  for (const before of ["", "process.execve = undefined"]) {
-    const args = replacing(replacer, `process.env.GIVEN = "ü 1"; ${before}`, process.execPath, [
-      "-e",
-      told,
-      "a b",
-    ]);
-    const child = start(context, process.execPath, args);
-    const { pid } = child;
-    await child.ended;
-    assert.deepEqual(child.lines, [`${pid} a b ü 1`], before);
-  }
-});
-
-test("without exec, a child process receives the parent's signals and exits with it", async (context) => {
-  const dir = scratch(context);
-  // No library for exec can be resolved from here.
-  const module = join(dir, "replace-process.mjs");
-  copyFileSync(replacer, module);
-  for (const signal of ["SIGTERM", "SIGKILL"] as const) {
-    const { flags } = await onlyMember(dir);
-    const member = [program, "serve", ...flags, "--log-outputs", "stdout"];
-    const args = replacing(module, "process.execve = undefined", process.execPath, member);
-    const child = start(context, process.execPath, args);
-    await child.line(ready);
-    child.signal(signal);
-    assert.match(await lastLine(child), /"msg":"stopped"/, signal);
-    assert.deepEqual(
-      await child.ended,
-      signal === "SIGTERM" ? { code: 0, signal: null } : { code: null, signal },
-    );
   }
 });
 

@@ -44,6 +44,17 @@ test("engines, launcher and library agree on the supported Node versions", {
   }
 });
 
+test("in a checkout, npm start and npm test name the needed version on an older Node", () => {
+  const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+    scripts: Record<"start" | "test" | "prepare", string>;
+  };
+  const node = `node() { "${process.execPath}" '${claiming("24.21.0").join()}' "$@" --help; }`;
+  for (const script of [scripts.start, scripts.test, scripts.prepare]) {
+    const { status, stderr } = spawnSync("sh", ["-c", `${node}; ${script}`], { cwd: root, encoding: "utf8" });
+    assert.deepEqual({ status, stderr }, { status: 1, stderr: `${nodeVersionProblem("24.21.0")}\n` }, script);
+  }
+});
+
 test("on an older Node, starting a member fails and a client warns, both with the version", {
   timeout: 60_000,
 }, (t) => {

@@ -48,7 +48,7 @@ describe("mutants", () => {
 describe("npm run mutants", () => {
   const skip = onlyInDrills("mutants run only at night");
   const run = (...flags: string[]) =>
-    spawnSync(process.execPath, ["scripts/launch.js", "tests/mutation/main.ts", ...flags], {
+    spawnSync(process.execPath, ["tests/mutation/main.ts", ...flags], {
       cwd: root,
       encoding: "utf8",
     });

@@ -41,7 +41,7 @@ export function shrinkMutant(
 }
 
 function simulate(nodeFlags: readonly string[], ...flags: string[]): { outcome: string; stdout: string } {
-  const command = [...nodeFlags, "scripts/launch.js", "packages/cli/src/main.ts", "sim", ...flags];
+  const command = [...nodeFlags, "packages/cli/bin/quorate.js", "sim", ...flags];
   const { stdout, status } = spawnSync(process.execPath, command, { cwd: root, encoding: "utf8" });
   const failure = /^ +invariant +(\w+)/m.exec(stdout)?.[1] ?? `exit code ${status}`;
   return { outcome: status === 0 ? "pass" : failure, stdout };

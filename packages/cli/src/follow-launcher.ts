@@ -13,9 +13,6 @@ type Link = { readonly pid: number; readonly parent: number };
 /** Well below the half second for which npm keeps running when it is the first process of a container. */
 const pollIntervalMs = 100;
 
-/** Set by `bin/replace-process.js` where it must start a child. */
-const launcherVariable = "QUORATE_LAUNCHER_PID";
-
 /**
  * Sends this process SIGTERM when its launcher exits, for any reason. Does nothing if there is no launcher, or if the
  * command was put into the background to outlive it.
@@ -44,9 +41,6 @@ export function isUnderInitShell(): boolean {
 function findLinks(): readonly Link[] {
   const { pid, ppid: parent, env } = process;
   const own = { pid, parent };
-  const launcher = env[launcherVariable];
-  delete env[launcherVariable];
-  if (launcher === String(parent)) return [own];
   const script = env["npm_lifecycle_script"];
   if (script === undefined || isInBackground(script)) return [];
   const [, option, command] = readProcess(parent, "cmdline");

@@ -15,17 +15,12 @@ import { invalidTextError } from "./command-error.ts";
 const replacement = "\ufffd";
 /** Represents invalid bytes whose value the platform does not provide. */
 const unknownByte = "\udfff";
-/** The variable in which `bin/replace-process.js` passes its original command line, in base64. */
-const argumentsVariable = "QUORATE_ARGUMENTS";
 
 /** The arguments after the script's path. */
 export function rawArguments(): string[] {
   const args = process.argv.slice(2);
-  const passed = process.env[argumentsVariable];
-  delete process.env[argumentsVariable];
   // An argument without a replacement character has lost no bytes.
   if (!args.some((arg) => arg.includes(replacement))) return args;
-  if (passed !== undefined) return restoreArguments(args, Buffer.from(passed, "base64"));
   const own = restoreArguments(args, readCommandLine());
   // A package manager has already decoded the arguments, so a replacement character that it passes on may stand for any byte.
   const isDecoded = "npm_execpath" in process.env && own.some((arg) => arg.includes(replacement));

@@ -11,7 +11,7 @@ const majorMin = 26;
  */
 export function nodeVersionProblem(version: string | undefined = runningVersion()): string | null {
   if (version === undefined || Number.parseInt(version, 10) >= majorMin) return null;
-  return `quorate needs Node ${majorMin} or newer; this is v${version}. Install it, or add the npm package "node" to your project.`;
+  return `quorate needs Node ${majorMin} or newer; this is v${version}.`;
 }
 
 function runningVersion(): string | undefined {
