@@ -11,9 +11,6 @@ export const grpcPackage = "@grpc/grpc-js";
 /** The library and the one dependency that is bundled with it. */
 export const grpcPackages: readonly string[] = [grpcPackage, "@js-sdsl/ordered-map"];
 
-/** Declares `Metadata`, the only name of the library in the client's types. Relative to the repository root. */
-export const grpcTypesFile = `node_modules/${grpcPackage}/build/src/metadata.d.ts`;
-
 export const protoLoader = "@grpc/proto-loader";
 const namespace = "stand-in";
 

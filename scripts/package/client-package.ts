@@ -9,7 +9,7 @@ import { build } from "esbuild";
 import type { PublishedSubpath } from "./api.ts";
 import { packageExports, packageTypes } from "./api-list.ts";
 import { target } from "./bundle.ts";
-import { bundledGrpc, grpcPackage, grpcPackages, grpcTypesFile } from "./bundled-grpc.ts";
+import { bundledGrpc, grpcPackages } from "./bundled-grpc.ts";
 import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.ts";
 import { writeCommonJs } from "./commonjs.ts";
 import { copyDeclarations } from "./declarations.ts";
@@ -70,7 +70,6 @@ export async function buildClientPackage(
     typesFolder,
     join(outdir, "types"),
     subpaths.map(({ output }) => `${output}.d.ts`),
-    new Map([[grpcPackage, join(root, grpcTypesFile)]]),
   );
   await writeCommonJs(outdir, subpaths);
   const codeImports = Object.values(metafile.outputs).flatMap(({ imports }) =>

@@ -3,8 +3,8 @@
  * rewrites workspace imports as relative ones, and removes the files that no entry reaches.
  */
 
-import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, posix } from "node:path";
+import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join, posix } from "node:path";
 import type { PublishedName, PublishedSubpath } from "./api.ts";
 
 const importPattern = /(\bfrom |\bimport\(|^import )"([^"]+)"/gm;
@@ -42,33 +42,18 @@ export function writeDeclarations(
 
 /**
  * Copies the finished declarations that `entries` reach from one folder to another.
- * @param inlined for each bundled package, a file without relative imports that declares the names that are used
  * @returns the modules of Node and npm that the copies import
  */
-export function copyDeclarations(
-  from: string,
-  to: string,
-  entries: readonly string[],
-  inlined: ReadonlyMap<string, string>,
-): string[] {
+export function copyDeclarations(from: string, to: string, entries: readonly string[]): string[] {
   const external = new Set<string>();
   const reached = new Set(entries);
   for (const file of reached) {
-    const text = readFileSync(join(from, file), "utf8");
-    const copy = text.replaceAll(importPattern, (statement, before: string, specifier: string) => {
-      const source = inlined.get(specifier);
-      if (source !== undefined) {
-        const inlinedFile = `inlined/${specifier}.d.ts`;
-        cpSync(source, join(to, inlinedFile));
-        return `${before}"${relativeSpecifier(file, inlinedFile)}"`;
-      }
+    for (const [, , specifier = ""] of readFileSync(join(from, file), "utf8").matchAll(importPattern)) {
       const target = findTarget(file, specifier, new Map());
       if (target === null) external.add(specifier);
       else reached.add(target);
-      return statement;
-    });
-    mkdirSync(dirname(join(to, file)), { recursive: true });
-    writeFileSync(join(to, file), copy);
+    }
+    cpSync(join(from, file), join(to, file));
   }
   return [...external];
 }
