@@ -1,6 +1,6 @@
 /**
  * Third-party libraries of which the package has copies, each in one CommonJS file, `dist/library-NAME.cjs`. Two of them run outside
- * Jest: gRPC, whose original stalls under fake timers, and the OpenTelemetry SDK, which alone is not also a dependency.
+ * Jest: gRPC, whose original stalls under fake timers, and the OpenTelemetry SDK. Only the others are also dependencies.
  */
 
 import { writeFileSync } from "node:fs";

@@ -35,23 +35,26 @@ export const tracingLibraries: readonly string[] = [
   "@opentelemetry/sdk-trace",
 ];
 
+/**
+ * The published package has a copy of what it uses of these, and does not install them. That is 6 kB of the 1 MB of `@noble/hashes`,
+ * and gRPC takes 13 MB with its dependencies.
+ */
+const copiedLibraries: readonly string[] = ["@grpc/grpc-js", "@noble/hashes", ...tracingLibraries];
+
 /** The third-party dependencies of all workspace packages that are installed with the published one, with their version ranges. */
 export function readDependencies(
   root: string,
   kind: "dependencies" | "optionalDependencies",
 ): Readonly<Record<string, string>> {
-  const all = readManifests(root)
-    .flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}))
-    // The bundler copies the 6 kB that are used of this library, which takes 1 MB when installed.
-    .filter(([name]) => name !== "@noble/hashes");
+  const all = readManifests(root).flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}));
   return Object.fromEntries(
     all
-      .filter(([name]) => !name.startsWith("@quorate/") && !tracingLibraries.includes(name))
+      .filter(([name]) => !name.startsWith("@quorate/") && !copiedLibraries.includes(name))
       .toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
 }
 
-/** The names of the published package's optional peers: the adapters' hosts, and AWS's credential provider. */
+/** The names of the published package's optional peers: the libraries that it integrates with, and AWS's credential provider. */
 export function readPeers(root: string): readonly string[] {
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly peerDependencies: object;

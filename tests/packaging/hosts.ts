@@ -142,7 +142,7 @@ export function describeHosts(context: PackageTestContext): void {
         ]);
         const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
         assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
-        const program = `for (const name of ["@grpc/grpc-js", "@opentelemetry/api", "yaml"]) require(name);`;
+        const program = `for (const name of ["@opentelemetry/api", "yaml"]) require(name);`;
         await exec(process.execPath, ["--eval", program], { cwd });
       });
 

@@ -23,7 +23,6 @@ import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { Subprocess, scratch } from "@quorate/testkit";
 import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
-import { inlinedLibraries } from "../../scripts/package/inlined-libraries.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
 import { describeReleasedManual } from "../compatibility/manual/manual.ts";
 import { describeArchive } from "./archive.ts";
@@ -222,7 +221,7 @@ async function unpack(folder: string): Promise<void> {
 
 /** Adds the adapters' hosts, which npm must not install by itself. */
 function linkPeers(folder: string): void {
-  for (const name of readPeers(root).filter((peer) => !inlinedLibraries.includes(peer))) {
+  for (const name of readPeers(root)) {
     const path = join(folder, "node_modules", name);
     mkdirSync(dirname(path), { recursive: true });
     symlinkSync(join(root, "node_modules", name), path);
