@@ -54,7 +54,7 @@ export function readDependencies(
   );
 }
 
-/** The names of the published package's optional peers: the libraries that it integrates with, and AWS's credential provider. */
+/** The names of the published package's optional peers: the libraries that it integrates with, AWS's credential provider and esbuild. */
 export function readPeers(root: string): readonly string[] {
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly peerDependencies: object;

@@ -3,10 +3,17 @@
  *
  * Node itself only strips types, and resolves only exact file names. So esbuild bundles the project's files in memory, according to
  * their tsconfig.json. All named modules go into one bundle, so that they share what they import. Installed packages stay outside.
+ * esbuild is an optional peer. Without it, Node loads the files.
  */
 
 import { existsSync, readFileSync } from "node:fs";
-import { findPackageJSON, type LoadHookSync, type ResolveHookSync, registerHooks } from "node:module";
+import {
+  createRequire,
+  findPackageJSON,
+  type LoadHookSync,
+  type ResolveHookSync,
+  registerHooks,
+} from "node:module";
 import { dirname, extname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { errorMessage } from "@quorate/foundation";
@@ -17,13 +24,16 @@ import { failure, usageError } from "../command-error.ts";
 
 export type Exports = Readonly<Record<string, unknown>>;
 
+const esbuildRemedy =
+  "TypeScript that Node cannot run by itself, such as enums, path aliases or a CommonJS project, needs esbuild: npm install --save-dev esbuild";
+
 let bundleCount = 0;
 
 /** Returns each module's exports by its path. @throws CommandError if one is missing or cannot be loaded */
 export async function loadUserModules(paths: readonly string[]): Promise<ReadonlyMap<string, Exports>> {
   for (const path of paths) if (!existsSync(path)) throw usageError(`there is no file ${path}`);
   if (paths.length === 0) return new Map();
-  const esbuild = await import("esbuild").catch(() => null);
+  const esbuild = await import("esbuild").catch(() => esbuildBeside(paths[0] ?? ""));
   const hooks = registerHooks({ resolve: resolveOwnPackage });
   try {
     const modules: Exports[] = [];
@@ -37,11 +47,19 @@ export async function loadUserModules(paths: readonly string[]): Promise<Readonl
     else for (const path of paths) modules.push((await import(pathToFileURL(path).href)) as Exports);
     return new Map(paths.map((path, at) => [path, modules[at] ?? {}]));
   } catch (error) {
-    const remedy =
-      esbuild === null ? "; TypeScript that Node cannot run needs the optional dependency esbuild" : "";
+    const remedy = esbuild === null ? `\n${esbuildRemedy}` : "";
     throw failure(`${paths.join(" or ")} cannot be loaded: ${describe(error)}${remedy}`, { cause: error });
   } finally {
     hooks.deregister();
+  }
+}
+
+/** The project's own esbuild, which a global installation or npx does not find by its name. */
+function esbuildBeside(path: string): typeof Esbuild | null {
+  try {
+    return createRequire(resolve(path))("esbuild") as typeof Esbuild;
+  } catch {
+    return null;
   }
 }
 
