@@ -1,6 +1,6 @@
 /**
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
- * share. Dependencies from npm stay dependencies, except for gRPC and the OpenTelemetry SDK.
+ * share. Dependencies from npm stay dependencies, except for those that `workspace.ts` lists.
  *
  * `quorate serve`, the client commands and the member of `join()` are bundled separately, by `start-scripts.ts`.
  */
@@ -17,6 +17,7 @@ import {
   type OnLoadResult,
   type Plugin,
 } from "esbuild";
+import { requiredBuiltins } from "./bundled-grpc.ts";
 import { linkLibraries, writeLibraries } from "./inlined-libraries.ts";
 import { scriptSources, writeStartScripts } from "./start-scripts.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
@@ -188,7 +189,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
       ...options,
       metafile: true,
       entryPoints: { ...entries, ...Object.fromEntries(programs) },
-      plugins: [...links, urls, linkScripts],
+      plugins: [...links, urls, linkScripts, requiredBuiltins],
     }),
     writeStartScripts(root, outputDir, { ...options, plugins: [...links, urls] }),
   ]);

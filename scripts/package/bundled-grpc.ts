@@ -14,24 +14,30 @@ export const grpcPackages: readonly string[] = [grpcPackage, "@js-sdsl/ordered-m
 export const protoLoader = "@grpc/proto-loader";
 const namespace = "stand-in";
 
-/**
- * Leaves out the `.proto` loader, which only channelz and ORCA load reports use; the client enables neither. Replaces each
- * `require` of a Node module, so that the bundle needs neither `require` nor `import.meta` and can be bundled again in any format.
- */
+/** Replaces each `require` of a Node module, so that a bundle needs neither `require` nor `import.meta` and can be bundled again in any format. */
+export const requiredBuiltins: Plugin = {
+  name: "required-builtins",
+  setup(setup) {
+    setup.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
+      kind === "require-call" && isBuiltin(path) ? { path, namespace: "builtin" } : null,
+    );
+    setup.onLoad({ filter: /^/, namespace: "builtin" }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+/** Leaves out the `.proto` loader, which only channelz and ORCA load reports use; the client enables neither. */
 export const bundledGrpc: Plugin = {
   name: "bundled-grpc",
   setup(setup) {
-    setup.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
-      kind === "require-call" && (path === protoLoader || isBuiltin(path)) ? { path, namespace } : null,
-    );
+    void requiredBuiltins.setup(setup);
+    setup.onResolve({ filter: new RegExp(`^${protoLoader}$`) }, ({ path }) => ({ path, namespace }));
     setup.onLoad({ filter: /@grpc[\\/]grpc-js[\\/].*\.js$/, namespace: "file" }, ({ path }) => ({
       contents: withSystemClock(path, readFileSync(path, "utf8")),
     }));
-    setup.onLoad({ filter: /^/, namespace }, ({ path }) => ({
-      contents:
-        path === protoLoader
-          ? `throw new Error("${protoLoader} is not part of this package");`
-          : `module.exports = process.getBuiltinModule(${JSON.stringify(path)});`,
+    setup.onLoad({ filter: /^/, namespace }, () => ({
+      contents: `throw new Error("${protoLoader} is not part of this package");`,
     }));
   },
 };

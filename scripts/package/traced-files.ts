@@ -34,7 +34,6 @@ export function writeTracedFiles(root: string, folder: string): void {
       "aws4fetch",
       "bcryptjs",
       "lmdb",
-      "prom-client",
       "re2js",
       "ws",
       "yaml",

@@ -35,11 +35,16 @@ export const tracingLibraries: readonly string[] = [
   "@opentelemetry/sdk-trace",
 ];
 
-/**
- * The published package has a copy of what it uses of these, and does not install them. That is 6 kB of the 1 MB of `@noble/hashes`,
- * and gRPC takes 13 MB with its dependencies.
- */
-const copiedLibraries: readonly string[] = ["@grpc/grpc-js", "@noble/hashes", ...tracingLibraries];
+/** The published package has a copy of what it uses of these, and does not install them. */
+const copiedLibraries: readonly string[] = [
+  // It takes 13 MB with its dependencies.
+  "@grpc/grpc-js",
+  // 6 kB of its 1 MB are used.
+  "@noble/hashes",
+  // The server imports its private files, which any release may move.
+  "@prometheus-io/client",
+  ...tracingLibraries,
+];
 
 /** The third-party dependencies of all workspace packages that are installed with the published one, with their version ranges. */
 export function readDependencies(

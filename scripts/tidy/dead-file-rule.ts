@@ -27,10 +27,10 @@ export function checkDeadFiles(tree: Tree): Finding[] {
     .map((file) => ({ file, line: 1, rule: "dead-file", message: "nothing reaches this file.", remedy }));
 }
 
-/** Whether a file is run by its place or name: a test, an example, a benchmark, the conformance runner. */
+/** Whether a file is used by its place or name: a test, ambient declarations, an example, a benchmark, the conformance runner. */
 function isEntry(file: string): boolean {
   const { area } = placeOf(file);
-  if (file.endsWith(".test.ts") || area === "examples") return true;
+  if (/\.(?:test|d)\.ts$/.test(file) || area === "examples") return true;
   return (area === "bench" || area === "conformance") && posix.basename(file) === "main.ts";
 }
 

@@ -145,8 +145,8 @@ if (emulated !== undefined) {
   Object.defineProperty(process, "platform", {
     get() {
       const caller = new Error("caller").stack?.split("\n")[2] ?? "";
-      // The bundled program of the tests is in node_modules/.cache; prom-client chooses by the platform whether to read /proc.
-      return /node:|node_modules\/(?!\.cache|prom-client)/.test(caller) ? "linux" : emulated;
+      // The bundled program of the tests is in node_modules/.cache; Prometheus's client chooses by the platform whether to read /proc.
+      return /node:|node_modules\/(?!\.cache|@prometheus-io)/.test(caller) ? "linux" : emulated;
     },
   });
   for (const name of ["readFile", "readdir"])

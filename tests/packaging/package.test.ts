@@ -367,7 +367,7 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "quorate:///web\n");
   });
 
-  test("outside Jest, only gRPC and OpenTelemetry run from copies, and the bill of materials lists every copy", () => {
+  test("outside Jest, only gRPC and OpenTelemetry run from library files, and the bill of materials lists every copy", () => {
     const read = (path: string): string => readFileSync(join(folder, "node_modules/quorate", path), "utf8");
     const code = packed
       .filter((path) => /^dist\/(?:[\w-]+\.js|serve\.cjs)$/.test(path))
@@ -411,6 +411,7 @@ describe("installed from the packed file", () => {
         "@peculiar/asn1-schema",
         "@peculiar/asn1-x509",
         "@peculiar/utils",
+        "@prometheus-io/client",
         "asn1js",
         "cockatiel",
         "croner",
@@ -427,7 +428,7 @@ describe("installed from the packed file", () => {
       registerHooks({ load(url, context, next) { seen.push(url); return next(url, context); } });
       await import("quorate/client");
       await import("quorate");
-      console.log(seen.filter((url) => /node_modules.(lmdb|pino|prom-client|commander|jose|yaml)./.test(url)).join());
+      console.log(seen.filter((url) => /node_modules.(lmdb|pino|commander|jose|yaml)./.test(url)).join());
     `;
     writeFileSync(join(folder, "light.js"), text);
     const { stdout } = await exec(process.execPath, ["light.js"], { cwd: folder, env });

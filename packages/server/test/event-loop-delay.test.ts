@@ -22,7 +22,7 @@ test("every running histogram records a stall, and each is reset independently",
   assert.ok(second.percentileMs(100) >= 140);
 });
 
-test("prom-client's event-loop gauges show a stall", async (context) => {
+test("the default event-loop gauges show a stall", async (context) => {
   const register = new Registry();
   context.after(collectDefaultMetrics(register));
   stall(250);

@@ -1,13 +1,13 @@
 /**
- * MetricSet produces the same exposition format as prom-client.
+ * MetricSet produces the same exposition format as Prometheus's client library.
  */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Counter, Gauge, Histogram, Registry } from "@prometheus-io/client";
 import { Buckets, bucketsBy, countsBy, exponential, MetricSet } from "../src/metrics/metric-set.ts";
-import { Counter, Gauge, Histogram, Registry } from "../src/metrics/prometheus.ts";
 
-test("MetricSet's output matches prom-client's", async () => {
+test("MetricSet's output matches that of Prometheus's client library", async () => {
   const bounds = exponential(0.001, 2, 4);
   const values = [0, 0.001, 0.0011, 0.008, 5];
   const theirs = new Registry();

@@ -1,28 +1,29 @@
 /**
- * The modules loaded from inside prom-client match those of its main entry.
+ * The modules loaded from inside Prometheus's client library match those of its main entry.
  */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as whole from "prom-client";
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "../src/metrics/prometheus.ts";
+import * as whole from "@prometheus-io/client";
+import { collectDefaultMetrics, Registry } from "../src/metrics/prometheus.ts";
 
-test("the directly loaded classes are those that prom-client exports", () => {
-  assert.deepEqual(
-    [Counter, Gauge, Histogram, Registry],
-    [whole.Counter, whole.Gauge, whole.Histogram, whole.Registry],
-  );
+test("the directly loaded classes are those that the library exports", () => {
+  const register = new Registry();
+  collectDefaultMetrics(register)();
+  assert.equal(Registry, whole.Registry);
+  assert.ok(register.getSingleMetric("process_cpu_seconds_total") instanceof whole.Counter);
 });
 
-test("process metrics match prom-client's defaults, in the same order", async () => {
+test("process metrics match the library's defaults without the event loop's utilization, in the same order", async () => {
   const described = async (collect: (register: whole.Registry) => void): Promise<readonly string[]> => {
     const register = new whole.Registry();
     collect(register);
     return (await register.metrics()).split("\n").filter((line) => line.startsWith("#"));
   };
+  const defaults = await described((register) => whole.collectDefaultMetrics({ register }));
   assert.deepEqual(
     await described(collectDefaultMetrics),
-    await described((register) => whole.collectDefaultMetrics({ register })),
+    defaults.filter((line) => !line.includes(" nodejs_eventloop_utilization_")),
   );
 });
 

@@ -1,57 +1,55 @@
 /**
- * Loads only the needed modules of prom-client. Its main entry also loads OpenTelemetry, a Pushgateway client and
- * quantile digests, which more than doubles its load time at every start.
+ * Imports only the needed modules of `@prometheus-io/client`. Its main entry also loads OpenTelemetry, a Pushgateway client and
+ * quantile digests, which more than doubles its load time at every start. The modules are private, so the package has a copy of them.
  */
 
-import { createRequire } from "node:module";
-import type * as prometheus from "prom-client";
+import type { Gauge, Registry as RegistryType } from "@prometheus-io/client";
+import Counter from "@prometheus-io/client/lib/counter.js";
+import eventLoopLag from "@prometheus-io/client/lib/metrics/eventLoopLag.js";
+import gc from "@prometheus-io/client/lib/metrics/gc.js";
+import heapSizeAndUsed from "@prometheus-io/client/lib/metrics/heapSizeAndUsed.js";
+import heapSpacesSizeAndUsed from "@prometheus-io/client/lib/metrics/heapSpacesSizeAndUsed.js";
+import osMemoryHeap from "@prometheus-io/client/lib/metrics/osMemoryHeap.js";
+import processHandles from "@prometheus-io/client/lib/metrics/processHandles.js";
+import processMaxFileDescriptors from "@prometheus-io/client/lib/metrics/processMaxFileDescriptors.js";
+import processOpenFileDescriptors from "@prometheus-io/client/lib/metrics/processOpenFileDescriptors.js";
+import processRequests from "@prometheus-io/client/lib/metrics/processRequests.js";
+import processResources from "@prometheus-io/client/lib/metrics/processResources.js";
+import processStartTime from "@prometheus-io/client/lib/metrics/processStartTime.js";
+import version from "@prometheus-io/client/lib/metrics/version.js";
+import RegistryClass from "@prometheus-io/client/lib/registry.js";
 import { EventLoopDelay } from "./event-loop-delay.ts";
 
-type PromClient = typeof prometheus;
-type DefaultMetric = (register: Registry, options: { readonly eventLoopMonitoringPrecision: number }) => void;
+export type Registry = RegistryType;
+export const Registry = RegistryClass;
 
-export type Registry = prometheus.Registry;
-export type Counter<Label extends string = string> = prometheus.Counter<Label>;
-export type Gauge<Label extends string = string> = prometheus.Gauge<Label>;
-export type Histogram<Label extends string = string> = prometheus.Histogram<Label>;
-
-const load = createRequire(import.meta.url);
-
-export const Registry = load("prom-client/lib/registry.js") as PromClient["Registry"];
-export const Counter = load("prom-client/lib/counter.js") as PromClient["Counter"];
-export const Gauge = load("prom-client/lib/gauge.js") as PromClient["Gauge"];
-export const Histogram = load("prom-client/lib/histogram.js") as PromClient["Histogram"];
-
-/** The default metrics in their usual order, except for CPU time, whose module loads OpenTelemetry. */
+/** The default metrics in their usual order, except for CPU time, whose module loads OpenTelemetry, and the event loop's utilization. */
 const defaultMetrics = [
-  "processStartTime",
-  "osMemoryHeap",
-  "processOpenFileDescriptors",
-  "processMaxFileDescriptors",
-  "eventLoopLag",
-  "processResources",
-  "processHandles",
-  "processRequests",
-  "heapSizeAndUsed",
-  "heapSpacesSizeAndUsed",
-  "version",
-  "gc",
-] as const;
+  processStartTime,
+  osMemoryHeap,
+  processOpenFileDescriptors,
+  processMaxFileDescriptors,
+  eventLoopLag,
+  processResources,
+  processHandles,
+  processRequests,
+  heapSizeAndUsed,
+  heapSpacesSizeAndUsed,
+  version,
+  gc,
+];
 
-/** Keeps prom-client's own measurement of the event loop from waking the process. */
+/** Keeps the library's own measurement of the event loop from waking the process. */
 const neverMs = 2 ** 31 - 1;
 
 /** Registers the customary metrics of a Node process. Returns a function that stops measuring the event loop. */
 export function collectDefaultMetrics(register: Registry): () => void {
   countProcessorTime(register);
-  for (const name of defaultMetrics) {
-    const collect = load(`prom-client/lib/metrics/${name}.js`) as DefaultMetric;
-    collect(register, { eventLoopMonitoringPrecision: neverMs });
-  }
+  for (const collect of defaultMetrics) collect(register, { eventLoopMonitoringPrecision: neverMs });
   return measureLag(register);
 }
 
-/** Fills prom-client's event-loop gauges. It sets them all when it collects the first. */
+/** Fills the library's event-loop gauges. It sets them all when it collects the first. */
 function measureLag(register: Registry): () => void {
   const delay = new EventLoopDelay().start();
   const gauge = (suffix: string) =>
