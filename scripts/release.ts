@@ -90,7 +90,7 @@ run("npm", ["pack", "--pack-destination", outputDir]);
 run("npm", ["pack", "./dist-client", "--pack-destination", outputDir]);
 
 console.log("testing the installation methods");
-run("npm", ["run", "test:drills", "--", "tests/packaging/package.test.ts"]);
+run("npm", ["run", "test:drills", "--", "tests/packaging"]);
 
 const checksums = packageNames.map((packageName) => {
   const tarball = tarballOf(packageName);

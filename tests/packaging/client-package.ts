@@ -1,6 +1,5 @@
 /**
- * Tests of the packed package `quorate-client`, and of both packages with pnpm, a bundler and Bun. They are part of
- * package.test.ts, because one build makes both packages.
+ * Tests of the packed package `quorate-client`, and of both packages with pnpm, a bundler and Bun.
  */
 
 import assert from "node:assert/strict";
@@ -17,7 +16,7 @@ import { clientPackageName, clientSubpaths } from "../../scripts/package/client-
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
 
-/** What package.test.ts provides. */
+/** What projects.ts provides. */
 export type PackageTestContext = {
   /** Creates an empty project outside the checkout, and returns its folder. */
   readonly project: (name: string, files?: Record<string, string>) => string;

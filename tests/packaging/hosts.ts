@@ -1,6 +1,5 @@
 /**
- * Tests of the packed package in small projects that use Jest, Vitest, NestJS, CommonJS and Next.js, each installed by npm. They are
- * part of package.test.ts, because two builds cannot run at once.
+ * Tests of the packed package in small projects that use Jest, Vitest, NestJS, CommonJS and Next.js, each installed by npm.
  */
 
 import assert from "node:assert/strict";

@@ -5,82 +5,40 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { createServer } from "node:net";
-import { delimiter, dirname, join, resolve } from "node:path";
-import { after, before, describe, test } from "node:test";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
-import { Subprocess, scratch } from "@quorate/testkit";
+import { freePorts, Subprocess } from "@quorate/testkit";
 import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
-import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
-import { describeReleasedManual } from "../compatibility/manual/manual.ts";
+import { readDependencies } from "../../scripts/package/workspace.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
-import { describeHosts } from "./hosts.ts";
-import { describeOperating } from "./operating.ts";
 import { describeOtherPlatforms } from "./other-platforms.ts";
+import { context, findTarball, linkPeers, unpack } from "./projects.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
-import { describeTutorial } from "./tutorial.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Record<string, unknown> & {
   readonly version: string;
 };
-/** The files of one run. It is outside the checkout, so that no module resolves there by accident. */
-const place = realpathSync(scratch());
-/** A user's environment, without the checkout's tools on the path. */
-const env = {
-  ...Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^(?:npm_|INIT_CWD|QUORATE_|ETCD)/i.test(name)),
-  ),
-  PATH: [dirname(process.execPath), ...(process.env.PATH ?? "").split(delimiter)]
-    .filter((folder) => !folder.includes("node_modules/.bin"))
-    .join(delimiter),
-  npm_config_prefer_offline: "true",
-  npm_config_audit: "false",
-  npm_config_fund: "false",
-};
+const { project, env, isShort, fullTarball } = context;
 
-/** The packed file, and the paths in it. */
-let tarball = "";
+/** The paths in the packed file. */
 let packed: string[] = [];
 
 before(async () => {
-  // A release and .ci/run name the file that they have packed.
-  tarball = process.env["QUORATE_TARBALL"] ?? join(place, `quorate-${manifest.version}.tgz`);
-  if (!existsSync(tarball)) await exec("npm", ["pack", "--pack-destination", place], { cwd: root, env });
-  const { stdout } = await exec("tar", ["-tzf", tarball]);
+  await findTarball();
+  const { stdout } = await exec("tar", ["-tzf", fullTarball()]);
   packed = stdout
     .trim()
     .split("\n")
     .map((path) => path.replace(/^package\//, ""));
 });
 
-after(() => rmSync(place, { recursive: true, force: true }));
-
-function project(name: string, files: Record<string, string> = {}): string {
-  const folder = join(place, name);
-  mkdirSync(folder, { recursive: true });
-  const all = { "package.json": `{ "name": "stranger", "private": true, "type": "module" }`, ...files };
-  for (const [file, text] of Object.entries(all)) writeFileSync(join(folder, file), text);
-  return folder;
-}
-
-/** Installation is slow. Outside the drills, most projects get the package unpacked where npm would put it. */
-const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
 /** The oldest supported Node version. */
 const oldest = "26.0.0";
 
@@ -181,53 +139,6 @@ async function useCommand(
   }
 }
 
-/** Below the ephemeral range, above the ports of other tests, and different for concurrent runs. */
-let nextPort = 29_000 + (process.pid % 100) * 30;
-
-async function freePorts(count: number): Promise<number[]> {
-  const ports: number[] = [];
-  while (ports.length < count) {
-    const port = nextPort++;
-    const isFree = await new Promise<boolean>((settle) => {
-      const server = createServer().once("error", () => settle(false));
-      server.listen(port, "127.0.0.1", () => server.close(() => settle(true)));
-    });
-    if (isFree) ports.push(port);
-  }
-  return ports;
-}
-
-/** Imitates npm's result: the package, its command, and only its declared dependencies. */
-async function unpack(folder: string): Promise<void> {
-  const modules = join(folder, "node_modules");
-  const own = join(modules, "quorate");
-  mkdirSync(own, { recursive: true });
-  await exec("tar", ["-xzf", tarball, "--strip-components=1", "-C", own]);
-  const { bin, dependencies, optionalDependencies } = JSON.parse(
-    readFileSync(join(own, "package.json"), "utf8"),
-  ) as Record<"bin" | "dependencies" | "optionalDependencies", Record<string, string>>;
-  const links = [
-    ...Object.keys({ ...dependencies, ...optionalDependencies }).map(
-      (name) => [join(root, "node_modules", name), join(modules, name)] as const,
-    ),
-    ...Object.entries(bin).map(([name, path]) => [join(own, path), join(modules, ".bin", name)] as const),
-  ];
-  for (const [target, path] of links) {
-    mkdirSync(dirname(path), { recursive: true });
-    if (existsSync(target)) symlinkSync(target, path);
-  }
-  for (const path of Object.values(bin)) chmodSync(join(own, path), 0o755);
-}
-
-/** Adds the adapters' hosts, which npm must not install by itself. */
-function linkPeers(folder: string): void {
-  for (const name of readPeers(root)) {
-    const path = join(folder, "node_modules", name);
-    mkdirSync(dirname(path), { recursive: true });
-    symlinkSync(join(root, "node_modules", name), path);
-  }
-}
-
 describe("installed from the packed file", () => {
   let folder = "";
   const oldestNode = (): string => join(folder, "node_modules/oldest-node/bin/node");
@@ -235,7 +146,10 @@ describe("installed from the packed file", () => {
     folder = project("packed");
     // The npm package `node` installs these packages, which hold the binaries.
     const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
-    await exec("npm", ["install", tarball, `oldest-node@npm:${platform}@${oldest}`], { cwd: folder, env });
+    await exec("npm", ["install", fullTarball(), `oldest-node@npm:${platform}@${oldest}`], {
+      cwd: folder,
+      env,
+    });
     linkPeers(folder);
   });
 
@@ -453,23 +367,15 @@ describe("installed from the packed file", () => {
     });
 
   test("npx runs the packed file without an installation", { skip: isShort }, () => {
-    const npx = ["npx", "--yes", `--package=${tarball}`, "quorate"];
+    const npx = ["npx", "--yes", `--package=${fullTarball()}`, "quorate"];
     return useCommand(project("npx"), npx, [join(folder, "node_modules/.bin/quorate")]);
   });
 });
 
-const context = { project, env, isShort, freePorts, fullTarball: () => tarball };
 describeClientPackage(context);
-describeHosts(context);
 describeArchive(context, unpack);
 describeReplicatedApp(context, unpack);
-describeTutorial(context, unpack);
-describeOperating(context, unpack);
 describeOtherPlatforms(context, unpack);
-describeReleasedManual(context, async (folder) => {
-  await unpack(folder);
-  linkPeers(folder);
-});
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {

@@ -1,6 +1,5 @@
 /**
- * Tests of examples/replicated-app with the packed package, and its drill. They are part of package.test.ts, because
- * two builds cannot run at once.
+ * Tests of examples/replicated-app with the packed package, and its drill.
  */
 
 import assert from "node:assert/strict";
