@@ -157,7 +157,11 @@ export function describeClientPackage(context: PackageTestContext): void {
         ...{ skipLibCheck: false, types: ["node"], typeRoots: [join(root, "node_modules/@types")] },
       };
       writeFileSync(join(cwd, "tsconfig.json"), JSON.stringify({ compilerOptions, files: ["names.ts"] }));
-      const { stdout } = spawnSync(join(root, "node_modules/.bin/tsc"), { cwd, env, encoding: "utf8" });
+      const { stdout } = spawnSync(join(root, "node_modules/.bin/tsc"), ["--checkers", "1"], {
+        cwd,
+        env,
+        encoding: "utf8",
+      });
       assert.equal(stdout, "");
     });
 

@@ -1,25 +1,20 @@
 /**
- * Tests of the packed package in small projects that use Jest, Vitest, NestJS, CommonJS and Next.js, each installed by npm.
+ * Tests of the packed package in small projects that use Jest, Vitest, NestJS and Next.js, installed by npm.
  */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { once } from "node:events";
-import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage } from "node:http";
-import { createServer as createHttp2Server } from "node:http2";
-import type { AddressInfo } from "node:net";
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { Subprocess } from "@quorate/testkit";
-import { build } from "esbuild";
 import { readApiList } from "../../scripts/package/api-list.ts";
 import type { PackageTestContext } from "./client-package.ts";
+import { node, nodeWithin } from "./projects.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
-const installedBytesMax = 120_000_000;
 
 const fixture = (name: string): string => readFileSync(join(import.meta.dirname, "hosts", name), "utf8");
 
@@ -38,6 +33,8 @@ const nest = (major: number): string[] => [
   ...["reflect-metadata@0.2", "rxjs@7"],
 ];
 const typeScript = ["typescript@5", "@types/node@26"];
+/** One installation serves all projects that run outside the drills. */
+const testTools = ["jest@29", "vitest@5", "sinon@21", ...typeScript, ...nest(12)];
 
 /** The client is injected by its type, so the test fails if the module and the application have different classes. */
 const nestProgram = `
@@ -91,13 +88,17 @@ function tsconfig(compilerOptions: object, files: readonly string[]): string {
 
 /** Registers the tests. */
 export function describeHosts(context: PackageTestContext): void {
-  const env = {
-    ...context.env,
-    NEXT_TELEMETRY_DISABLED: "1",
-    npm_config_update_notifier: "false",
-    NO_COLOR: "1",
-  };
+  const { env } = context;
 
+  /** The folder of each list of packages. */
+  const installations = new Map<readonly string[], Promise<string>>();
+
+  async function installInto(cwd: string, packages: readonly string[]): Promise<string> {
+    await exec("npm", ["install", context.fullTarball(), ...packages], { cwd, env, timeout: 300_000 });
+    return cwd;
+  }
+
+  /** Creates a project. Those that name the same list share their `node_modules`. */
   async function install(
     name: string,
     packages: readonly string[],
@@ -108,118 +109,13 @@ export function describeHosts(context: PackageTestContext): void {
       "scenario.cjs": fixture("scenario.cjs"),
       ...files,
     });
-    await exec("npm", ["install", context.fullTarball(), ...packages], { cwd, env, timeout: 300_000 });
+    const owner = await installations.getOrInsertComputed(packages, () => installInto(cwd, packages));
+    if (owner !== cwd) symlinkSync(join(owner, "node_modules"), join(cwd, "node_modules"));
     return cwd;
-  }
-
-  /** Runs Node, and returns its standard output. A program that does not exit by itself fails. */
-  function node(cwd: string, ...args: string[]): Promise<string> {
-    return nodeWithin(150_000, cwd, args);
-  }
-
-  async function nodeWithin(timeoutMs: number, cwd: string, args: readonly string[]): Promise<string> {
-    const options = { cwd, env, timeout: timeoutMs, killSignal: "SIGKILL" } as const;
-    const { stdout } = await exec(process.execPath, args, options).catch((error: unknown) => {
-      throw new Error(`${String(error)}\n${(error as { readonly stdout: string }).stdout}`);
-    });
-    return stdout.trim();
   }
 
   // Installations mostly wait for downloads, so the projects run side by side.
   describe("host projects", { concurrency: true, timeout: 600_000 }, () => {
-    describe("a CommonJS project", { concurrency: 1, timeout: 600_000 }, () => {
-      let cwd = "";
-      before(async () => {
-        const program = `require("./scenario.cjs")(require("quorate")).then(() => console.log("done"));`;
-        cwd = await install("commonjs", [], { "program.js": program });
-      });
-
-      test("the installation takes at most 120 MB, has the libraries that released programs import, and neither AWS's SDK nor OpenTelemetry's", async () => {
-        assert.deepEqual(globSync("node_modules/@aws-sdk/*", { cwd }), []);
-        assert.deepEqual(globSync("node_modules/@opentelemetry/*", { cwd }), [
-          "node_modules/@opentelemetry/api",
-        ]);
-        const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
-        assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
-        const program = `for (const name of ["@opentelemetry/api", "yaml"]) require(name);`;
-        await exec(process.execPath, ["--eval", program], { cwd });
-      });
-
-      for (const protocol of ["grpc", "http/protobuf", "http/json"])
-        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, {
-          skip: protocol === "http/json" && context.isShort,
-        }, async (running) => {
-          const collector = protocol === "grpc" ? createHttp2Server() : createServer();
-          running.after(() => void collector.close());
-          await once(collector.listen(0, "127.0.0.1"), "listening");
-          const request = once(collector, "request");
-          const [clientUrl, peerUrl] = (await context.freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
-          const settings = {
-            "data-dir": protocol,
-            "listen-client-urls": clientUrl,
-            "advertise-client-urls": clientUrl,
-            "listen-peer-urls": peerUrl,
-            "enable-distributed-tracing": true,
-          };
-          // A configuration file also needs the YAML parser.
-          writeFileSync(
-            join(cwd, "member.yaml"),
-            Object.entries(settings)
-              .map((pair) => pair.join(": "))
-              .join("\n"),
-          );
-          const member = new Subprocess(
-            [join(cwd, "node_modules/.bin/quorate"), "serve", "--config-file=member.yaml"],
-            {
-              cwd,
-              env: {
-                ...env,
-                OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
-                OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
-                OTEL_BSP_SCHEDULE_DELAY: "10",
-              },
-              test: running,
-            },
-          );
-          await member.line("ready to serve client requests");
-          assert.doesNotMatch(member.output, /tracing is disabled/);
-          // The member always traces its election.
-          const [{ url }] = (await request) as [IncomingMessage];
-          assert.match(url ?? "", /TraceService\/Export$|\/v1\/traces$/);
-          member.child.kill("SIGKILL");
-        });
-
-      test("require and import return the same classes", async () => {
-        const text = `import("quorate").then(({ ClientError }) => console.log(ClientError === require("quorate/client").ClientError))`;
-        assert.equal(await node(cwd, "--eval", text), "true");
-        assert.equal(await node(cwd, "program.js"), "done");
-      });
-
-      test("a bundle runs join() next to the installed package, and names the remedy elsewhere", async () => {
-        const outfile = join(cwd, "out/bundle.cjs");
-        await build({
-          absWorkingDir: cwd,
-          entryPoints: ["program.js"],
-          outfile,
-          bundle: true,
-          platform: "node",
-        });
-        const elsewhere = context.project("bundle");
-        assert.equal(await node(elsewhere, outfile), "done");
-        cpSync(outfile, join(elsewhere, "bundle.cjs"));
-        await assert.rejects(
-          node(elsewhere, "bundle.cjs"),
-          /JoinError: .+ Install quorate@\S+ in a node_modules/,
-        );
-      });
-
-      test("startServer in a bundle names the remedy", async () => {
-        const stdin = { contents: `require("quorate").startServer();`, resolveDir: cwd };
-        await build({ stdin, outfile: join(cwd, "out/server.cjs"), bundle: true, platform: "node" });
-        await assert.rejects(node(cwd, "out/server.cjs"), /Error: .+ mark "quorate" as external/);
-      });
-    });
-
     // Projects that NestJS generated before version 11 have `module: commonjs`.
     for (const [major, options] of [
       [29, { module: "commonjs" }],
@@ -233,7 +129,7 @@ export function describeHosts(context: PackageTestContext): void {
         let cwd = "";
         before(async () => {
           const forTypeScript = [`@types/jest@${major}`, "ts-jest@29", ...typeScript, ...nest(11)];
-          const packages = [`jest@${major}`, ...(context.isShort === false ? forTypeScript : [])];
+          const packages = context.isShort === false ? [`jest@${major}`, ...forTypeScript] : testTools;
           cwd = await install(`jest-${major}`, packages, {
             "join.test.js": fixture("jest.cjs"),
             "guide.test.js": guide,
@@ -274,7 +170,7 @@ export function describeHosts(context: PackageTestContext): void {
     describe("a project of ES modules", { concurrency: 1, timeout: 600_000 }, () => {
       let cwd = "";
       before(async () => {
-        cwd = await install("vitest", ["vitest@5", "sinon@21", ...typeScript, ...nest(12)], {
+        cwd = await install("vitest", testTools, {
           "package.json": '{ "type": "module" }',
           "join.test.js": fixture("vitest.mjs"),
           "guide.test.js": guideForVitest,

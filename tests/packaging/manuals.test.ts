@@ -3,7 +3,7 @@
 import { before } from "node:test";
 import { describeReleasedManual } from "../compatibility/manual/manual.ts";
 import { describeOperating } from "./operating.ts";
-import { context, findTarball, linkPeers, unpack } from "./projects.ts";
+import { adapterHosts, context, findTarball, linkPeers, unpack } from "./projects.ts";
 import { describeTutorial } from "./tutorial.ts";
 
 before(findTarball);
@@ -11,5 +11,6 @@ describeTutorial(context, unpack);
 describeOperating(context, unpack);
 describeReleasedManual(context, async (folder) => {
   await unpack(folder);
-  linkPeers(folder);
+  // examples/services is a gRPC application.
+  linkPeers(folder, [...adapterHosts, "@grpc/grpc-js"]);
 });

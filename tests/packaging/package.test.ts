@@ -5,9 +5,9 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { before, describe, test } from "node:test";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
+import { before, describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { freePorts, Subprocess } from "@quorate/testkit";
@@ -15,8 +15,9 @@ import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
 import { readDependencies } from "../../scripts/package/workspace.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
+import { describeCommonJsProject } from "./commonjs-project.ts";
 import { describeOtherPlatforms } from "./other-platforms.ts";
-import { context, findTarball, linkPeers, unpack } from "./projects.ts";
+import { adapterHosts, context, findTarball, linkPeers, node, unpack } from "./projects.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
 
@@ -139,22 +140,109 @@ async function useCommand(
   }
 }
 
-describe("installed from the packed file", () => {
-  let folder = "";
-  const oldestNode = (): string => join(folder, "node_modules/oldest-node/bin/node");
-  before(async () => {
-    folder = project("packed");
-    // The npm package `node` installs these packages, which hold the binaries.
-    const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
-    await exec("npm", ["install", fullTarball(), `oldest-node@npm:${platform}@${oldest}`], {
-      cwd: folder,
-      env,
-    });
-    linkPeers(folder);
+/** The size of `node_modules`, as `du -sm` gives it. */
+const installedMebibytesMax = 72;
+
+const joiningProgram = `
+import { join } from "quorate";
+
+await using cluster = await join();
+console.log(await cluster.withLock("lock", () => cluster.counter("visits").add()));
+`;
+
+/** Registers the tests of a project in which npm has installed only the package. */
+function describeLeanInstallation(folder: string): void {
+  const quorate = join(folder, "node_modules/.bin/quorate");
+
+  test(`it takes at most ${installedMebibytesMax} MB, has the libraries that released programs import, and no optional peer or copied library`, async (running) => {
+    const { stdout } = await exec("du", ["-sm", "node_modules"], { cwd: folder });
+    running.diagnostic(stdout.trim());
+    assert.ok(Number.parseInt(stdout, 10) <= installedMebibytesMax, stdout);
+    const absent = ["@aws-sdk", "@grpc", "@nestjs", "@prometheus-io", "esbuild", "protobufjs"];
+    assert.deepEqual(globSync([...absent, "@opentelemetry/*"], { cwd: join(folder, "node_modules") }), [
+      "@opentelemetry/api",
+    ]);
+    await node(folder, "--eval", `for (const name of ["@opentelemetry/api", "yaml"]) require(name);`);
   });
 
-  test("the command serves a cluster, and programs embed members, servers and clients", () =>
-    useInstalled(folder));
+  test("join() runs", async () => {
+    assert.equal(await node(folder, "--input-type=module", "--eval", joiningProgram), "1");
+  });
+
+  test("quorate serve takes a write, and exports the process's metrics", async () => {
+    const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+    const flags = [
+      `--listen-client-urls=${client}`,
+      `--advertise-client-urls=${client}`,
+      `--listen-peer-urls=${peer}`,
+    ];
+    await using member = new Subprocess([quorate, "serve", ...flags], { cwd: folder, env });
+    await member.line("ready to serve client requests");
+    const { stdout } = await exec(quorate, ["put", "greeting", "hello", `--endpoints=${client}`], { env });
+    assert.equal(stdout, "OK\n");
+    assert.match(await (await fetch(`${client}/metrics`)).text(), /^nodejs_heap_size_used_bytes [1-9]/m);
+  });
+
+  const simulate = (cwd: string): Promise<{ readonly stdout: string }> =>
+    exec(quorate, "sim --state-machine ./my-machine.ts --seed 1 --members 1 --no-faults".split(" "), {
+      cwd,
+      env,
+    });
+  const machine = snippetText("docs/guide-simulating-your-machine.md#2");
+
+  test("the guide's state machine is simulated, also where the package is not installed beside it", async () => {
+    const cwd = project(`${basename(folder)}-machine`, { "my-machine.ts": machine });
+    assert.match((await simulate(cwd)).stdout, /1 run, all passed/);
+  });
+
+  test("a state machine with an enum fails with an error that names esbuild, and runs with the project's copy", async () => {
+    const cwd = project(`${basename(folder)}-enum`, {
+      "my-machine.ts": `${machine}export enum Kind { One }`,
+    });
+    await assert.rejects(simulate(cwd), { stderr: /enum.+npm install --save-dev esbuild/s });
+    linkPeers(cwd, ["esbuild"]);
+    assert.match((await simulate(cwd)).stdout, /1 run, all passed/);
+  });
+}
+
+/** All tests of the packed file share one installation. */
+const folder = project("packed");
+
+describe("installed from the packed file", () => {
+  let warnings = "";
+  before(async () => {
+    warnings = (await exec("npm", ["install", fullTarball()], { cwd: folder, env })).stderr;
+  });
+
+  test("its manifest has nothing that only a checkout needs, and npm warns of no script of its own", () => {
+    const { scripts: _a, allowScripts: _b, workspaces: _c, devDependencies: _d, ...published } = manifest;
+    assert.deepEqual(
+      JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8")),
+      published,
+    );
+    assert.doesNotMatch(warnings, /quorate@|deprecated/);
+  });
+
+  describeLeanInstallation(folder);
+  describeCommonJsProject(context, join(folder, "node_modules"));
+  describe("with the adapters' hosts", describeWithHosts);
+});
+
+function describeWithHosts(): void {
+  const nodeProject = project("oldest-node");
+  const oldestNode = join(nodeProject, "node_modules/oldest-node/bin/node");
+  before(async () => {
+    linkPeers(folder, adapterHosts);
+    // The npm package `node` installs these packages, which hold the binaries.
+    const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
+    await exec("npm", ["install", `oldest-node@npm:${platform}@${oldest}`], { cwd: nodeProject, env });
+  });
+
+  /** Adds a peer for one test. */
+  function addPeer(running: TestContext, name: string): void {
+    linkPeers(folder, [name]);
+    running.after(() => rmSync(join(folder, "node_modules", name)));
+  }
 
   test("each subpath exports exactly the listed values", async () => {
     const list = readApiList(root);
@@ -185,33 +273,14 @@ describe("installed from the packed file", () => {
   );
 
   test("the snippets that run until a signal do their work, and exit at SIGINT", async () => {
-    for (const node of [process.execPath, oldestNode()]) await runServices({ folder, env }, node);
-  });
-
-  test("the guide's state machine is simulated, also where the package is not installed beside it", {
-    timeout: 120_000,
-  }, async () => {
-    const cwd = project("machine", {
-      "my-machine.ts": snippetText("docs/guide-simulating-your-machine.md#2"),
-    });
-    const args = [
-      "sim",
-      "--state-machine",
-      "./my-machine.ts",
-      "--seed",
-      "1",
-      "--members",
-      "1",
-      "--no-faults",
-    ];
-    const { stdout } = await exec(join(folder, "node_modules/.bin/quorate"), args, { cwd, env });
-    assert.match(stdout, /1 run, all passed/);
+    for (const runtime of [process.execPath, oldestNode]) await runServices({ folder, env }, runtime);
   });
 
   test("the simulator's workers load a project that only tsc accepts", {
     skip: isShort,
     timeout: 180_000,
-  }, async () => {
+  }, async (running) => {
+    addPeer(running, "esbuild");
     const cwd = project("typescript", {
       "tickets.ts": snippetText("docs/guide-simulating-your-machine.md#1"),
       "parts.ts":
@@ -220,7 +289,7 @@ describe("installed from the packed file", () => {
     });
     const flags = "--state-machine main.ts --members 1 --no-faults --seeds 1..2 --jobs 2".split(" ");
     const args = [join(folder, "node_modules/.bin/quorate"), "sim", ...flags];
-    const { stdout } = await exec(oldestNode(), args, { cwd, env });
+    const { stdout } = await exec(oldestNode, args, { cwd, env });
     assert.match(stdout, /2 runs, all passed/);
   });
 
@@ -228,7 +297,7 @@ describe("installed from the packed file", () => {
     ["nodenext", "nodenext"],
     ["preserve", "bundler"],
   ]) {
-    test(`a strict TypeScript program type-checks with ${moduleResolution} resolution`, async () => {
+    test(`a strict TypeScript program type-checks with ${moduleResolution} resolution, without gRPC`, async () => {
       const compilerOptions = {
         ...{ strict: true, noEmit: true, target: "es2024", lib: ["es2024"], module, moduleResolution },
         ...{ types: ["node"], typeRoots: [join(root, "node_modules/@types")] },
@@ -240,7 +309,11 @@ describe("installed from the packed file", () => {
       writeFileSync(join(folder, config), JSON.stringify({ compilerOptions, files }));
       const compiler = join(root, "node_modules/.bin/tsc");
       // It reports its findings on standard output.
-      const { stdout } = spawnSync(compiler, ["-p", config], { cwd: folder, env, encoding: "utf8" });
+      const { stdout } = spawnSync(compiler, ["-p", config, "--checkers", "1"], {
+        cwd: folder,
+        env,
+        encoding: "utf8",
+      });
       assert.equal(stdout, "");
     });
   }
@@ -269,7 +342,8 @@ describe("installed from the packed file", () => {
     }
   });
 
-  test("the gRPC resolver is registered in the application's copy of the library", async () => {
+  test("the gRPC resolver is registered in the application's copy of the library", async (running) => {
+    addPeer(running, "@grpc/grpc-js");
     const text = `
       import { Client, credentials } from "@grpc/grpc-js";
       import { resolveGrpc } from "quorate/discovery/grpc";
@@ -352,25 +426,25 @@ describe("installed from the packed file", () => {
   for (const version of [oldest, process.versions.node])
     test(`on Node ${version}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
       writeFileSync(join(folder, "program.js"), counter);
-      const node = version === oldest ? oldestNode() : process.execPath;
-      assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${version}`));
+      const runtime = version === oldest ? oldestNode : process.execPath;
+      assert.ok((await exec(runtime, ["--version"])).stdout.startsWith(`v${version}`));
       // Each run gets its own directory, so that it cannot see an earlier run's files.
       const cwd = mkdtempSync(join(folder, "run-"));
-      const command = [node, join(folder, "node_modules/.bin/quorate")];
+      const command = [runtime, join(folder, "node_modules/.bin/quorate")];
       await useCommand(cwd, command, command);
       const ports = (await freePorts(3)).map(String);
-      const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
+      const { stdout, stderr } = await exec(runtime, [join(folder, "program.js"), ...ports], { cwd, env });
       assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
       assert.equal(stderr, "");
       const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
-      await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
+      await exec(runtime, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
     });
 
   test("npx runs the packed file without an installation", { skip: isShort }, () => {
     const npx = ["npx", "--yes", `--package=${fullTarball()}`, "quorate"];
     return useCommand(project("npx"), npx, [join(folder, "node_modules/.bin/quorate")]);
   });
-});
+}
 
 describeClientPackage(context);
 describeArchive(context, unpack);
@@ -429,10 +503,10 @@ say("leader of term " + node.status().term);
 `;
 
 describe("installed from the repository's git address", { skip: isShort }, () => {
-  test("npm builds it, and it works the same", async () => {
-    const folder = project("git");
-    await exec("npm", ["install", `git+file://${root}`], { cwd: folder, env });
-    assert.ok(existsSync(join(folder, "node_modules/quorate/dist/index.js")));
-    await useInstalled(folder);
-  });
+  const fromGit = project("git");
+  before(() => exec("npm", ["install", `git+file://${root}`], { cwd: fromGit, env }));
+
+  describeLeanInstallation(fromGit);
+  test("the command serves a cluster, and programs embed members, servers and clients", () =>
+    useInstalled(fromGit));
 });

@@ -15,7 +15,6 @@ import {
 import { delimiter, dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { freePorts, scratch } from "@quorate/testkit";
-import { readPeers } from "../../scripts/package/workspace.ts";
 import type { PackageTestContext } from "./client-package.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -38,6 +37,8 @@ const env = {
   npm_config_audit: "false",
   npm_config_fund: "false",
   npm_config_update_notifier: "false",
+  NEXT_TELEMETRY_DISABLED: "1",
+  NO_COLOR: "1",
 };
 
 /** A release and .ci/run name the file that they have packed. */
@@ -68,8 +69,29 @@ function project(name: string, files: Record<string, string> = {}): string {
 /** Installation is slow. Outside the drills, most projects get the package unpacked where npm would put it. */
 const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
 
+/** The peers that the adapters import. */
+export const adapterHosts: readonly string[] = [
+  "@nestjs/common",
+  "@nestjs/core",
+  "express-rate-limit",
+  "node-cron",
+];
+
 /** What the tests of each part get. */
 export const context: PackageTestContext = { project, env, isShort, freePorts, fullTarball: () => tarball };
+
+/** Runs Node, and returns its standard output. A program that does not exit by itself fails. */
+export function node(cwd: string, ...args: string[]): Promise<string> {
+  return nodeWithin(150_000, cwd, args);
+}
+
+export async function nodeWithin(timeoutMs: number, cwd: string, args: readonly string[]): Promise<string> {
+  const options = { cwd, env, timeout: timeoutMs, killSignal: "SIGKILL" } as const;
+  const { stdout } = await exec(process.execPath, args, options).catch((error: unknown) => {
+    throw new Error(`${String(error)}\n${(error as { readonly stdout: string }).stdout}`);
+  });
+  return stdout.trim();
+}
 
 /** Imitates npm's result: the package, its command, and only its declared dependencies. */
 export async function unpack(folder: string): Promise<void> {
@@ -93,9 +115,9 @@ export async function unpack(folder: string): Promise<void> {
   for (const path of Object.values(bin)) chmodSync(join(own, path), 0o755);
 }
 
-/** Adds the adapters' hosts, which npm must not install by itself. */
-export function linkPeers(folder: string): void {
-  for (const name of readPeers(root)) {
+/** Adds the checkout's copies of optional peers, which npm must not install by itself. */
+export function linkPeers(folder: string, names: readonly string[]): void {
+  for (const name of names) {
     const path = join(folder, "node_modules", name);
     mkdirSync(dirname(path), { recursive: true });
     symlinkSync(join(root, "node_modules", name), path);

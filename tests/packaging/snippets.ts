@@ -8,6 +8,7 @@ import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "n
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { Subprocess } from "@quorate/testkit";
+import { API, formatDiagnostics } from "typescript/async";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -90,20 +91,17 @@ function makeSnippetFolder(place: string): void {
 }
 
 /** The compiler's errors in the snippets, and in the examples of a checkout. */
-export async function compileSnippets(
-  { folder, env }: Project,
-  snippets = all,
-  checkout = root,
-): Promise<string> {
+export async function compileSnippets({ folder }: Project, snippets = all, checkout = root): Promise<string> {
   assert.ok(all.length >= 10);
   const place = join(folder, "documents");
   // The certificate tool runs only in a checkout.
-  const examples = globSync("examples/**/*.ts", { cwd: checkout, exclude: ["examples/tls/**"] }).map(
-    (file) => ({
-      file,
-      text: readFileSync(join(checkout, file), "utf8"),
-    }),
-  );
+  const examples = globSync("examples/**/*.ts", {
+    cwd: checkout,
+    exclude: ["examples/tls/**", "**/node_modules"],
+  }).map((file) => ({
+    file,
+    text: readFileSync(join(checkout, file), "utf8"),
+  }));
   makeSnippetFolder(join(place, "snippets"));
   for (const { file, text } of snippets) writeFileSync(join(place, "snippets", file), text);
   for (const { file, text } of examples) {
@@ -111,7 +109,7 @@ export async function compileSnippets(
     writeFileSync(join(place, file), text);
   }
   mkdirSync(join(place, "node_modules"));
-  for (const name of ["fastify", "@verrou"])
+  for (const name of ["fastify", "@grpc", "@verrou"])
     symlinkSync(join(root, "node_modules", name), join(place, "node_modules", name));
   const typeRoots = [join(root, "node_modules/@types")];
   const compilerOptions = {
@@ -122,10 +120,28 @@ export async function compileSnippets(
   };
   const settings = { extends: join(root, "tsconfig.json"), compilerOptions, include: ["**/*.ts"] };
   writeFileSync(join(place, "tsconfig.json"), JSON.stringify(settings));
-  return exec(join(root, "node_modules/.bin/tsc"), ["-p", place], { env }).then(
-    ({ stdout }) => stdout,
-    (error: unknown) => (error as { readonly stdout?: string }).stdout || String(error),
-  );
+  const files = [...snippets.map(({ file }) => join("snippets", file)), ...examples.map(({ file }) => file)];
+  return typeErrors(place, files);
+}
+
+/** Checks only these files of a project. `tsc` would also check the workspace's sources, which some snippets import. */
+async function typeErrors(place: string, files: readonly string[]): Promise<string> {
+  const api = new API({ cwd: place });
+  try {
+    const path = join(place, "tsconfig.json");
+    const snapshot = await api.createSnapshot({ openProjects: [path] });
+    const { program } = snapshot.getConfiguredProject(path) ?? assert.fail(`TypeScript did not read ${path}`);
+    const paths = files.map((file) => join(place, file));
+    const diagnostics = [
+      ...(await program.getConfigFileParsingDiagnostics()),
+      ...(await program.getProgramDiagnostics()),
+      ...(await program.getSyntacticDiagnostics(paths)),
+      ...(await program.getSemanticDiagnostics(paths)),
+    ];
+    return formatDiagnostics(diagnostics, program);
+  } finally {
+    await api.close();
+  }
 }
 
 /** Runs each service as `app.mjs`, and interrupts it when it has printed the text of its first `console.log`. */

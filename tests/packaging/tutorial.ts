@@ -128,7 +128,9 @@ export async function followTutorial(
   next("instruction", /start the killed replica again/);
   reopen(leader.terminal);
   // A reader needs longer for the next step than the replica needs to rejoin.
-  await until(async () => /^singleton +consumer +\S+ +2 /m.test(await shell("npx quorate holders")));
+  await until(async () =>
+    /^singleton +consumer +\S+ +2 /m.test(await shell("node_modules/.bin/quorate holders")),
+  );
 
   next("instruction", /press Ctrl-C/);
   clearTerminals();
