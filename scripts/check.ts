@@ -7,9 +7,9 @@
 
 import { spawn } from "node:child_process";
 import { globSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 
-/** One step; `command` is looked up in node_modules/.bin. */
+/** One step; `command` is a path, or is looked up in node_modules/.bin. */
 type Step = { readonly name: string; readonly command: string; readonly args: readonly string[] };
 
 type Result = { readonly ok: boolean; readonly output: string };
@@ -30,7 +30,7 @@ function typeCheck(name: string, project: string): Step {
 /** The slowest steps come first. */
 const steps: readonly Step[] = [
   { name: "lint", command: "oxlint", args: ["--type-aware", "--deny-warnings"] },
-  { name: "tidy", command: "node", args: ["scripts/tidy.ts"] },
+  { name: "tidy", command: process.execPath, args: ["scripts/tidy.ts"] },
   typeCheck("types", "tsconfig.json"),
   // Code that must run without Node has its own project, which lacks Node's types.
   ...globSync("packages/*/src/**/tsconfig.json", { cwd: root })
@@ -39,13 +39,13 @@ const steps: readonly Step[] = [
       typeCheck(`types of ${basename(dirname(project).replace(/.src$/, ""))} alone`, project),
     ),
   { name: "format", command: "biome", args: ["check", "--linter-enabled=false", "."] },
-  { name: "API list", command: "node", args: ["scripts/api.ts"] },
+  { name: "API list", command: process.execPath, args: ["scripts/api.ts"] },
 ];
 
 function run(step: Step): Promise<Result> {
   return new Promise((settle) => {
     const chunks: Buffer[] = [];
-    const child = spawn(join(root, "node_modules/.bin", step.command), step.args, { cwd: root });
+    const child = spawn(resolve(root, "node_modules/.bin", step.command), step.args, { cwd: root });
     child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
     child.stderr.on("data", (chunk: Buffer) => chunks.push(chunk));
     child.on("error", (error) => settle({ ok: false, output: `${error.message}\nRemedy: npm ci.` }));
