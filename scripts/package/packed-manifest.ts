@@ -10,7 +10,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 
-const checkoutFields = ["scripts", "allowScripts", "workspaces", "devDependencies"];
+const checkoutFields = new Set(["scripts", "allowScripts", "workspaces", "devDependencies"]);
 
 /** A tar file is a header block for each entry, followed by its padded contents (POSIX, pax, "ustar Interchange Format"). */
 const blockBytes = 512;
@@ -40,7 +40,7 @@ function editEntry(archive: Buffer, name: string, edit: (text: string) => string
 }
 
 function withoutCheckoutFields(text: string): string {
-  const fields = Object.entries(JSON.parse(text) as object).filter(([key]) => !checkoutFields.includes(key));
+  const fields = Object.entries(JSON.parse(text) as object).filter(([key]) => !checkoutFields.has(key));
   return `${JSON.stringify(Object.fromEntries(fields), null, 2)}\n`;
 }
 

@@ -36,7 +36,7 @@ export const tracingLibraries: readonly string[] = [
 ];
 
 /** The published package has a copy of what it uses of these, and does not install them. */
-const copiedLibraries: readonly string[] = [
+const copiedLibraries: ReadonlySet<string> = new Set([
   // It takes 13 MB with its dependencies.
   "@grpc/grpc-js",
   // 6 kB of its 1 MB are used.
@@ -44,7 +44,7 @@ const copiedLibraries: readonly string[] = [
   // The server imports its private files, which any release may move.
   "@prometheus-io/client",
   ...tracingLibraries,
-];
+]);
 
 /** The third-party dependencies of all workspace packages that are installed with the published one, with their version ranges. */
 export function readDependencies(
@@ -54,7 +54,7 @@ export function readDependencies(
   const all = readManifests(root).flatMap(({ manifest }) => Object.entries(manifest[kind] ?? {}));
   return Object.fromEntries(
     all
-      .filter(([name]) => !name.startsWith("@quorate/") && !copiedLibraries.includes(name))
+      .filter(([name]) => !name.startsWith("@quorate/") && !copiedLibraries.has(name))
       .toSorted(([one], [other]) => (one < other ? -1 : 1)),
   );
 }
