@@ -18,6 +18,7 @@ import {
   isImportDeclaration,
   isImportTypeNode,
   isLiteralTypeNode,
+  isModuleDeclaration,
   isNewExpression,
   isObjectLiteralExpression,
   isParameterDeclaration,
@@ -191,7 +192,7 @@ function readConstruct(draft: Draft, node: Node): void {
     void draft.constructs.push({ kind, text, line: lineOf(draft, node) });
   if (node.kind === SyntaxKind.AnyKeyword) add("any", "any");
   else if (node.kind === SyntaxKind.EnumDeclaration) add("enum", "enum");
-  else if (node.kind === SyntaxKind.ModuleDeclaration) add("namespace", "namespace");
+  else if (isModuleDeclaration(node) && !isStringLiteral(node.name)) add("namespace", "namespace");
   else if (isParameterDeclaration(node) && (node.modifiers?.length ?? 0) > 0) {
     add("parameter-property", node.name.getText(draft.file));
   } else if (
