@@ -12,7 +12,14 @@ import {
 type Start = (members?: number) => Promise<ProcessTestbed>;
 
 /** Shortens etcd's start and failover, and allows leases of one second. */
-const etcdTiming = ["--heartbeat-interval=20", "--election-timeout=200"];
+export const etcdTiming: readonly string[] = ["--heartbeat-interval=20", "--election-timeout=200"];
+
+/** For several members whose leader must not change: on a busy machine, a process can stall for longer than 200 ms. */
+export const stableLeader: readonly string[] = [
+  "--heartbeat-interval=100",
+  "--election-timeout=3000",
+  "--pre-vote=true",
+];
 
 /** Quorate derives the cluster ID from the token alone; etcd includes the peer URLs. */
 const uniqueToken = (): string => `--initial-cluster-token=${crypto.randomUUID()}`;
