@@ -4,35 +4,27 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { type TestContext, test } from "node:test";
+import { after, before, suite, type TestContext, test } from "node:test";
 import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
-import { systemClock } from "@quorate/foundation/system-clock";
 import { join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
-import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { Caller } from "../../packages/client/src/calls/caller.ts";
 import { newGrpcConnection } from "../../packages/client/src/calls/grpc-connection.ts";
 import { HistoryLimit } from "../../packages/client/src/coordination/history-limit.ts";
 import { resolveSettings } from "../../packages/client/src/settings.ts";
-import { onBothServers } from "./both-servers.ts";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
-let isListening = false;
+const sameId = ["--initial-cluster-token=same"];
 const longWindow = { windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 
 async function clientFor(context: TestContext, options: ClientOptions): Promise<Client> {
   const client = await connect(options);
   context.after(() => client.destroy());
   return client;
-}
-
-async function proxyFor(context: TestContext, { endpoints }: ProcessTestbed, port = 0): Promise<Proxy> {
-  const proxy = new Proxy(endpoints[0] ?? "");
-  proxy.port = port;
-  await proxy.start();
-  context.after(() => proxy.stop());
-  return proxy;
 }
 
 /** Enables authentication through `admin`, and calls `holder()` and `peek()` with and without a permission. */
@@ -89,103 +81,112 @@ test("holder() and peek() of join() work with a permission for the prefix, and n
   await checkReadsWithLogin(await open({}), open);
 });
 
-onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 }, (start) => {
-  test("the primitives need a permission for their prefix only, and name it if it is missing", async (context) => {
-    await using cluster = await start();
-    const { endpoints } = cluster;
-    const { auth } = await clientFor(context, { endpoints });
-    for (const name of ["root", "app"]) {
-      await auth.addUser(name, "secret");
-      await auth.addRole(name);
-      await auth.grantRole(name, name);
-    }
-    await auth.grantPermission("app", "readwrite", { prefix: "/app/" });
-    await auth.enable();
-    const credentials = { username: "app", password: "secret" };
-    const client = await clientFor(context, { endpoints, credentials, coordination: { prefix: "/app/" } });
+onSimulatedAndEtcd("coordination under faults", { concurrency: true, timeout: 60_000 }, (both) => {
+  both(
+    "the primitives need a permission for their prefix only, and name it if it is missing",
+    async (rig) => {
+      const cluster = await rig.start();
+      const { endpoints } = cluster;
+      const { auth } = await rig.connect({ endpoints });
+      for (const name of ["root", "app"]) {
+        await auth.addUser(name, "secret");
+        await auth.addRole(name);
+        await auth.grantRole(name, name);
+      }
+      await auth.grantPermission("app", "readwrite", { prefix: "/app/" });
+      await auth.enable();
+      const credentials = { username: "app", password: "secret" };
+      const client = await rig.connect({ endpoints, credentials, coordination: { prefix: "/app/" } });
 
-    const [elected, ran] = [Promise.withResolvers<Hold>(), Promise.withResolvers<Hold>()];
-    client.singleton("one", elected.resolve, { onError: elected.reject });
-    client.schedule("job", "* * * * * *", ran.resolve, { missed: "all", onError: ran.reject });
-    await Promise.all([elected.promise, ran.promise]);
-    assert.equal(await client.semaphore("pool", { limit: 1 }).run(() => "done"), "done");
-    assert.equal(await client.counter("hits").add(2), 2);
-    const map = await client.map<number>("sums");
-    await map.set("sum", 1, { ttlSeconds: 3_600 });
-    await map.update("sum", (sum = 0) => sum + 1);
-    await map.sync();
-    assert.equal(map.get("sum"), 2);
-    const limiter = client.rateLimit("api", { limit: 1, ...longWindow });
-    assert.equal((await limiter.consume()).isAllowed, true);
-    await limiter.reset();
-    assert.equal((await limiter.consume()).isAllowed, true);
-    await client.close();
+      const [elected, ran] = [Promise.withResolvers<Hold>(), Promise.withResolvers<Hold>()];
+      client.singleton("one", elected.resolve, { onError: elected.reject });
+      client.schedule("job", "* * * * * *", ran.resolve, { missed: "all", onError: ran.reject });
+      await Promise.all([elected.promise, ran.promise]);
+      assert.equal(await client.semaphore("pool", { limit: 1 }).run(() => "done"), "done");
+      assert.equal(await client.counter("hits").add(2), 2);
+      const map = await client.map<number>("sums");
+      await map.set("sum", 1, { ttlSeconds: 3_600 });
+      await map.update("sum", (sum = 0) => sum + 1);
+      await map.sync();
+      assert.equal(map.get("sum"), 2);
+      const limiter = client.rateLimit("api", { limit: 1, ...longWindow });
+      assert.equal((await limiter.consume()).isAllowed, true);
+      await limiter.reset();
+      assert.equal((await limiter.consume()).isAllowed, true);
+      await client.close();
 
-    const stranger = await clientFor(context, { endpoints, credentials });
-    assert.equal(await stranger.count({ prefix: "/app/singleton/" }), 0);
-    await assert.rejects(stranger.map("sums"), {
-      code: "permission-denied",
-      message: /^map "sums" .*coordination\.prefix/,
-    });
-  });
+      const stranger = await rig.connect({ endpoints, credentials });
+      assert.equal(await stranger.count({ prefix: "/app/singleton/" }), 0);
+      await assert.rejects(stranger.map("sums"), {
+        code: "permission-denied",
+        message: /^map "sums" .*coordination\.prefix/,
+      });
+    },
+  );
 
-  test("with authentication, any user who may write a mutex's keys can use an owner's lock, and no other", async (context) => {
-    await using cluster = await start();
-    const { endpoints } = cluster;
-    const { auth } = await clientFor(context, { endpoints });
-    for (const name of ["root", "first", "second", "reader"]) {
-      await auth.addUser(name, "secret");
-      await auth.addRole(name);
-      await auth.grantRole(name, name);
-      await auth.grantPermission(name, name === "reader" ? "read" : "readwrite", { prefix: "/quorate/" });
-    }
-    await auth.enable();
-    const login = (username: string) =>
-      clientFor(context, { endpoints, credentials: { username, password: "secret" } });
-    const [first, second, reader] = await Promise.all([login("first"), login("second"), login("reader")]);
-    const [names, options] = [["a", "b"], { owner: "w", holdMs: 3_600_000 }];
+  both(
+    "with authentication, any user who may write a mutex's keys can use an owner's lock, and no other",
+    async (rig) => {
+      const cluster = await rig.start();
+      const { endpoints } = cluster;
+      const { auth } = await rig.connect({ endpoints });
+      for (const name of ["root", "first", "second", "reader"]) {
+        await auth.addUser(name, "secret");
+        await auth.addRole(name);
+        await auth.grantRole(name, name);
+        await auth.grantPermission(name, name === "reader" ? "read" : "readwrite", { prefix: "/quorate/" });
+      }
+      await auth.enable();
+      const login = (username: string) =>
+        rig.connect({ endpoints, credentials: { username, password: "secret" } });
+      const [first, second, reader] = await Promise.all([login("first"), login("second"), login("reader")]);
+      const [names, options] = [["a", "b"], { owner: "w", holdMs: 3_600_000 }];
 
-    assert.equal(await first.mutex(names).run(() => "done"), "done");
-    await first.mutex(names).acquire(options);
-    await first.close();
-    const denied = reader.mutex(names);
-    for (const call of [
-      () => denied.acquire(options),
-      () => denied.extend(options),
-      () => denied.release({ owner: "w" }),
-      () => denied.forceRelease(),
-      () => reader.mutex("free").tryAcquire(),
-    ])
-      await assert.rejects(call, { code: "permission-denied", message: /^mutex .*coordination\.prefix/ });
-    for (const { lease } of await reader.getAll("/quorate/semaphore/"))
-      await assert.rejects(reader.revokeLease(lease), { code: "permission-denied" });
-    assert.deepEqual([await denied.isLocked(), (await reader.mutexOwners()).length], [true, 2]);
+      assert.equal(await first.mutex(names).run(() => "done"), "done");
+      await first.mutex(names).acquire(options);
+      await first.close();
+      const denied = reader.mutex(names);
+      for (const call of [
+        () => denied.acquire(options),
+        () => denied.extend(options),
+        () => denied.release({ owner: "w" }),
+        () => denied.forceRelease(),
+        () => reader.mutex("free").tryAcquire(),
+      ])
+        await assert.rejects(call, { code: "permission-denied", message: /^mutex .*coordination\.prefix/ });
+      for (const { lease } of await reader.getAll("/quorate/semaphore/"))
+        await assert.rejects(reader.revokeLease(lease), { code: "permission-denied" });
+      assert.deepEqual([await denied.isLocked(), (await reader.mutexOwners()).length], [true, 2]);
 
-    assert.equal(await second.mutex(names).tryAcquire(), null);
-    assert.equal(await second.mutex(names).extend(options), true);
-    assert.equal(await second.mutex("a").release({ owner: "w" }), true);
-    assert.equal(await second.mutex("b").forceRelease(), true);
-    assert.equal(await denied.isLocked(), false);
-  });
+      assert.equal(await second.mutex(names).tryAcquire(), null);
+      assert.equal(await second.mutex(names).extend(options), true);
+      assert.equal(await second.mutex("a").release({ owner: "w" }), true);
+      assert.equal(await second.mutex("b").forceRelease(), true);
+      assert.equal(await denied.isLocked(), false);
+    },
+  );
 
-  test("holder() and peek() work with a permission for the prefix, and name it if it is missing", async (context) => {
-    await using cluster = await start();
-    const { endpoints } = cluster;
-    await checkReadsWithLogin(await clientFor(context, { endpoints }), (options) =>
-      clientFor(context, { endpoints, ...options }),
-    );
-  });
+  both(
+    "holder() and peek() work with a permission for the prefix, and name it if it is missing",
+    async (rig) => {
+      const cluster = await rig.start();
+      const { endpoints } = cluster;
+      await checkReadsWithLogin(await rig.connect({ endpoints }), (options) =>
+        rig.connect({ endpoints, ...options }),
+      );
+    },
+  );
 
-  test("a release is repeated after errors that are not transient", async (context) => {
-    await using cluster = await start();
+  both("a release is repeated after errors that are not transient", async (rig) => {
+    const cluster = await rig.start();
     const { endpoints } = cluster;
     const clock = new TestClock();
-    const client = await clientFor(context, { endpoints, clock });
+    const client = await rig.connect({ endpoints, clock });
     const lock = await client.lock("job", { ttlSeconds: 3_600 });
     await client.auth.addUser("root", "secret");
     await client.auth.grantRole("root", "root");
     await client.auth.enable();
-    const root = await clientFor(context, {
+    const root = await rig.connect({
       endpoints,
       credentials: { username: "root", password: "secret" },
     });
@@ -196,17 +197,17 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await assert.rejects(lock.release(), { isTransient: false });
     for (let step = 0; step < 20; step++) await isStored();
     await root.auth.disable();
-    await until(async () => !(await isStored()));
+    await rig.until(async () => !(await isStored()));
   });
 
-  test("a run that holds up later slots for a minute is reported", async (context) => {
-    await using cluster = await start();
+  both("a run that holds up later slots for a minute is reported", async (rig) => {
+    const cluster = await rig.start();
     // Only the timer of the report is shortened.
     const setTimer = (callback: () => void, delayMs: number) =>
-      systemClock.setTimer(callback, delayMs === 60_000 ? 0 : delayMs);
-    const client = await clientFor(context, {
+      rig.clock.setTimer(callback, delayMs === 60_000 ? 0 : delayMs);
+    const client = await rig.connect({
       endpoints: cluster.endpoints,
-      clock: { ...systemClock, setTimer },
+      clock: { ...rig.clock, setTimer },
     });
     const { promise, resolve: onError } = Promise.withResolvers<Error>();
     client.schedule("hung", "* * * * * *", () => new Promise(() => undefined), { missed: "all", onError });
@@ -216,49 +217,49 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     );
   });
 
-  test("the audit of the schedules' lease deletes a stray key, and keeps the one in use", async (context) => {
-    await using cluster = await start();
-    const client = await clientFor(context, {
+  both("the audit of the schedules' lease deletes a stray key, and keeps the one in use", async (rig) => {
+    const cluster = await rig.start();
+    const client = await rig.connect({
       endpoints: cluster.endpoints,
       coordination: { ttlSeconds: 8 },
     });
     client.schedule("job", "0 0 1 6 *", () => undefined);
     const candidates = () => client.getAll("/quorate/schedule/job/candidate/");
-    await until(async () => (await candidates()).length === 1);
+    await rig.until(async () => (await candidates()).length === 1);
     const [{ lease, createRevision } = assert.fail()] = await candidates();
     await client.put("/quorate/schedule/stray", "", { lease });
-    await until(async () => (await client.get("/quorate/schedule/stray")) === null);
+    await rig.until(async () => (await client.get("/quorate/schedule/stray")) === null);
     assert.equal((await candidates())[0]?.createRevision, createRevision);
   });
 
-  test("a map follows a cluster that has replaced the first one, without polling", async (context) => {
-    await using first = await start();
-    await using second = await start();
-    const proxy = await proxyFor(context, first);
+  both("a map follows a cluster that has replaced the first one, without polling", async (rig) => {
+    const first = await rig.start();
+    const second = await rig.start();
+    const proxy = await rig.proxy(first.url);
     const clock = new TestClock();
-    const client = await clientFor(context, { endpoints: [proxy.url], clock });
+    const client = await rig.connect({ endpoints: [proxy.url], clock });
     // Opening a map waits for no timer either.
     const map = await client.map<number>("flags", { staleAfterMs: 3_600_000 });
     await map.set("old", 1);
-    const writer = await clientFor(context, { endpoints: second.endpoints });
+    const writer = await rig.connect({ endpoints: second.endpoints });
     await writer.put("/quorate/map/flags/new", "1");
     await proxy.stop();
-    await proxyFor(context, second, proxy.port);
-    await until(() => {
+    await rig.proxy(second.url, proxy.port);
+    await rig.until(() => {
       clock.advanceSync(20);
       return map.has("new");
     });
     // The clock is frozen, so only a watch can deliver this.
     await writer.put("/quorate/map/flags/new", "2");
-    await until(() => map.get("new") === 2);
+    await rig.until(() => map.get("new") === 2);
     assert.equal(map.has("old"), false);
   });
 
-  test("a request of a rate limit that queues behind a slow write fails after timeoutMs", async (context) => {
-    await using cluster = await start();
-    const proxy = await proxyFor(context, cluster);
+  both("a request of a rate limit that queues behind a slow write fails after timeoutMs", async (rig) => {
+    const cluster = await rig.start();
+    const proxy = await rig.proxy(cluster.url);
     const clock = new TestClock();
-    const client = await clientFor(context, { endpoints: [proxy.url], clock });
+    const client = await rig.connect({ endpoints: [proxy.url], clock });
     const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 600_000 });
     await limiter.consume("warm");
     const slow = limiter.consume("slow");
@@ -271,10 +272,10 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
   });
 
-  test("a rate limit decides all requests again once an outage is over", async (context) => {
-    await using cluster = await start();
-    const proxy = await proxyFor(context, cluster);
-    const client = await clientFor(context, { endpoints: [proxy.url] });
+  both("a rate limit decides all requests again once an outage is over", async (rig) => {
+    const cluster = await rig.start();
+    const proxy = await rig.proxy(cluster.url);
+    const client = await rig.connect({ endpoints: [proxy.url] });
     const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 4_000 });
     await proxy.stop();
     await assert.rejects(limiter.consume("during"), { code: "no-quorum" });
@@ -284,73 +285,79 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     assert.ok(results.every(({ isAllowed }) => isAllowed));
   });
 
-  test("an idle rate limit closes its watch, and sees resets again once it is used", async (context) => {
-    await using cluster = await start();
+  both("an idle rate limit closes its watch, and sees resets again once it is used", async (rig) => {
+    const cluster = await rig.start();
     const { endpoints } = cluster;
     const clock = Object.assign(new TestClock(), { wallNow: (): number => clock.now() });
     const limiterFor = async () =>
-      (await clientFor(context, { endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
+      (await rig.connect({ endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
     const [limiter, other] = [await limiterFor(), await limiterFor()];
     const hasWatchers = async (count: number): Promise<boolean> => {
-      const metrics = await (await fetch(`${endpoints[0]}/metrics`)).text();
+      const metrics = await rig.request(`${cluster.url}/metrics`);
       return metrics.includes(`\netcd_debugging_mvcc_watcher_total ${count}\n`);
     };
     await limiter.consume();
-    await until(() => hasWatchers(1));
+    await rig.until(() => hasWatchers(1));
     clock.advanceSync(10_000);
-    await until(() => hasWatchers(0));
+    await rig.until(() => hasWatchers(0));
     assert.equal((await limiter.consume()).isAllowed, true);
     assert.equal((await limiter.consume()).isAllowed, false);
     await other.reset();
-    await until(async () => (await limiter.consume()).isAllowed);
+    await rig.until(async () => (await limiter.consume()).isAllowed);
   });
 
-  test("a store that keeps a million revisions causes one warning, and a compacted one none", async (context) => {
-    await using cluster = await start();
+  both("a store that keeps a million revisions causes one warning, and a compacted one none", async (rig) => {
+    const cluster = await rig.start();
     const { endpoints } = cluster;
-    const client = await clientFor(context, { endpoints });
+    const client = await rig.connect({ endpoints });
     const { revision: compacted } = await client.put("key", "1");
     const { revision: kept } = await client.put("key", "2");
     await client.compact(kept);
     const warnings: string[] = [];
-    // Warnings belong to the process, so the runs on the two servers must not overlap here.
-    await until(() => !isListening && (isListening = true));
-    context.after(() => (isListening = false));
     const listener = (warning: Error & { code?: string }): void => {
       if (warning.code === "QUORATE_HISTORY_GROWS") warnings.push(warning.message);
     };
     process.on("warning", listener);
-    context.after(() => process.off("warning", listener));
-    const caller = new Caller(resolveSettings({ endpoints }, newGrpcConnection));
-    context.after(() => caller.close());
+    rig.after(() => process.off("warning", listener));
+    const caller = new Caller(resolveSettings(rig.withSeams({ endpoints }), newGrpcConnection));
+    rig.after(() => caller.close());
     // A million real writes take minutes, so the test only reports their revisions.
     for (const oldest of [compacted, kept]) new HistoryLimit(caller).noteWrite("key", oldest + 1_000_000);
-    await until(() => warnings.length > 0);
+    await rig.until(() => warnings.length > 0);
     await client.put("key", "a round trip later");
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? "", /--auto-compaction-retention/);
   });
 });
 
-test("a watch fails when a cluster with the same ID and fewer revisions has replaced its own", async (context) => {
-  await using first = await startTestbed("quorate", { members: 1 });
-  await using second = await startTestbed("quorate", { members: 1 });
-  const proxy = await proxyFor(context, first);
-  const client = await clientFor(context, { endpoints: [proxy.url] });
-  const events = client.watch({ key: "key", signal: AbortSignal.timeout(20_000) }).events();
-  await client.put("key", "old");
-  await events.next();
-  await proxy.stop();
-  await proxyFor(context, second, proxy.port);
-  await assert.rejects(events.next(), { code: "cluster-changed" });
-});
+simulatedTest(
+  "a watch fails when a cluster with the same ID and fewer revisions has replaced its own",
+  async (rig) => {
+    const first = await rig.start(1, sameId);
+    const second = await rig.start(1, sameId);
+    const proxy = await rig.proxy(first.url);
+    const client = await rig.connect({ endpoints: [proxy.url] });
+    const events = client.watch({ key: "key" }).events();
+    await client.put("key", "old");
+    await events.next();
+    await proxy.stop();
+    await rig.proxy(second.url, proxy.port);
+    await assert.rejects(events.next(), { code: "cluster-changed" });
+  },
+  { timeout: 20_000 },
+);
 
 /** Has a waiter get a lock after it has watched the holder's key. */
-async function passLock(holder: Client, waiter: Client, { endpoints }: ProcessTestbed): Promise<void> {
+async function passLock(
+  rig: Pick<Rig, "until" | "request">,
+  holder: Client,
+  waiter: Client,
+  url: string,
+): Promise<void> {
   const held = await holder.lock("lock");
   const release = async (): Promise<void> => {
-    await until(async () =>
-      /^etcd_debugging_mvcc_watcher_total [2-9]/m.test(await (await fetch(`${endpoints[0]}/metrics`)).text()),
+    await rig.until(async () =>
+      /^etcd_debugging_mvcc_watcher_total [2-9]/m.test(await rig.request(`${url}/metrics`)),
     );
     await held.release();
   };
@@ -359,20 +366,104 @@ async function passLock(holder: Client, waiter: Client, { endpoints }: ProcessTe
   await next.release();
 }
 
-test("a client waits for locks in a cluster that has replaced its first one", async (context) => {
-  await using first = await startTestbed("quorate", { members: 1 });
-  await using second = await startTestbed("quorate", {
-    members: 1,
-    args: ["--initial-cluster-token=restored"],
-  });
-  const proxy = await proxyFor(context, first);
-  const client = await clientFor(context, { endpoints: [proxy.url] });
-  await passLock(await clientFor(context, { endpoints: first.endpoints }), client, first);
+simulatedTest("a client waits for locks in a cluster that has replaced its first one", async (rig) => {
+  const first = await rig.start();
+  const second = await rig.start();
+  const proxy = await rig.proxy(first.url);
+  const client = await rig.connect({ endpoints: [proxy.url] });
+  await passLock(rig, await rig.connect({ endpoints: first.endpoints }), client, first.url);
   await proxy.stop();
-  await proxyFor(context, second, proxy.port);
+  await rig.proxy(second.url, proxy.port);
   await client.get("reconnect");
-  await passLock(await clientFor(context, { endpoints: second.endpoints }), client, second);
+  await passLock(rig, await rig.connect({ endpoints: second.endpoints }), client, second.url);
 });
+
+simulatedTest("watches that resume at a full member wait until it has room", async (rig) => {
+  const cluster = await rig.start(1, ["--memory-budget=1MiB", "--max-request-bytes=32768"]);
+  const proxy = await rig.proxy(cluster.url);
+  const problems: string[] = [];
+  const client = await rig.connect({
+    endpoints: [proxy.url],
+    onEvent: (event) => "error" in event && problems.push(event.error.message),
+  });
+  const key = "k".repeat(20_000);
+  const watches = Array.from({ length: 10 }, () => client.watch({ key }));
+  await Promise.all(watches.map(({ started }) => started));
+  await proxy.stop();
+  const rival = await rig.connect({ endpoints: cluster.endpoints });
+  await Promise.allSettled(Array.from({ length: 30 }, () => rival.watch({ key }).started));
+  await rival.put(key, "value");
+  await proxy.start();
+  const [events] = await Promise.all([
+    Promise.all(watches.map((watch) => watch.events().next())),
+    rig.until(() => problems.some((text) => text.includes("no memory"))).then(() => rival.close()),
+  ]);
+  assert.ok(events.every(({ value }) => value?.keyValue.text() === "value"));
+});
+
+simulatedTest("a rate limit keeps deciding on its keys after the store has gone back", async (rig) => {
+  const first = await rig.start(1, sameId);
+  const second = await rig.start(1, sameId);
+  const proxy = await rig.proxy(first.url);
+  const client = await rig.connect({ endpoints: [proxy.url] });
+  const limiter = client.rateLimit("api", { limit: 3, ...longWindow, timeoutMs: 10_000 });
+  await Promise.all(Array.from({ length: 20 }, () => client.put("key", "")));
+  for (const key of ["ann", "bob", "bob", "bob"]) await limiter.consume(key);
+  await proxy.stop();
+  await rig.proxy(second.url, proxy.port);
+  assert.equal((await limiter.consume("ann")).isAllowed, true);
+  await limiter.reset("bob");
+  assert.equal((await limiter.consume("bob")).isAllowed, true);
+});
+
+simulatedTest("a refund that cannot be written serves the next request", async (rig) => {
+  const cluster = await rig.start();
+  const proxy = await rig.proxy(cluster.url);
+  const client = await rig.connect({ endpoints: [proxy.url] });
+  const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 });
+  await limiter.consume();
+  await proxy.stop();
+  limiter.refund();
+  await assert.rejects(limiter.consume("other"), { code: "no-quorum" });
+  await proxy.start();
+  await client.put("healthy", "");
+  assert.deepEqual([(await limiter.consume()).isAllowed, (await limiter.consume()).isAllowed], [true, false]);
+});
+
+simulatedTest("a replica keeps at most one batch of refunds", async (rig) => {
+  const cluster = await rig.start();
+  const { url } = await rig.proxy(cluster.url);
+  const open = async () =>
+    (await rig.connect({ endpoints: [url] })).rateLimit("api", {
+      limit: 10,
+      ...longWindow,
+    });
+  const [one, other] = [await open(), await open()];
+  await one.consume("ann", 5);
+  one.refund("ann", 5);
+  // This write is not earlier than that of the refund.
+  await one.consume("bob");
+  assert.equal((await other.consume("ann", 9)).isAllowed, true);
+});
+
+simulatedTest(
+  "a costly request that is rejected leaves the rest of the limit to other replicas",
+  async (rig) => {
+    const cluster = await rig.start();
+    const endpoints = [(await rig.proxy(cluster.url)).url];
+    const open = async () =>
+      (await rig.connect({ endpoints })).rateLimit("api", {
+        limit: 1000,
+        ...longWindow,
+      });
+    const [one, other] = [await open(), await open()];
+    await one.consume("ann", 200);
+    const [cheap, costly] = await Promise.all([other.consume("ann"), other.consume("ann", 900)]);
+    assert.deepEqual([cheap.isAllowed, costly.isAllowed], [true, false]);
+    assert.equal((await other.consume("ann", 900)).isAllowed, false);
+    assert.equal((await one.consume("ann", 799)).isAllowed, true);
+  },
+);
 
 test("locks and schedules work through etcd's gRPC proxy", { skip: noEtcd }, async (context) => {
   await using cluster = await startTestbed("etcd", { members: 1 });
@@ -391,128 +482,49 @@ test("locks and schedules work through etcd's gRPC proxy", { skip: noEtcd }, asy
     ),
   );
   const client = await clientFor(context, { endpoints: [`http://${address}`] });
-  await passLock(await clientFor(context, { endpoints: cluster.endpoints }), client, cluster);
+  const request = async (url: string): Promise<string> => (await fetch(url)).text();
+  const holder = await clientFor(context, { endpoints: cluster.endpoints });
+  await passLock({ until, request }, holder, client, cluster.endpoints[0] ?? "");
   await new Promise((resolve, onError) =>
     client.schedule("job", "* * * * * *", resolve, { missed: "all", onError }),
   );
 });
 
-test("watches that resume at a full member wait until it has room", async (context) => {
-  await using cluster = await startTestbed("quorate", {
-    members: 1,
-    args: ["--memory-budget=1MiB", "--max-request-bytes=32768"],
+suite("on a real event loop", () => {
+  let cluster: ProcessTestbed;
+  before(async () => {
+    cluster = await startTestbed("quorate", { members: 1 });
   });
-  const proxy = await proxyFor(context, cluster);
-  const problems: string[] = [];
-  const client = await clientFor(context, {
-    endpoints: [proxy.url],
-    onEvent: (event) => "error" in event && problems.push(event.error.message),
+  after(() => cluster.stop());
+
+  test("a stall of the process does not use up the timeout of a rate limit", async (context) => {
+    const clock = new TestClock();
+    const client = await clientFor(context, { endpoints: cluster.endpoints, clock });
+    const limiter = client.rateLimit("patient", { limit: 5, ...longWindow, timeoutMs: 2000 });
+    await limiter.consume("ann");
+    const decision = limiter.consume("bob");
+    // The request is sent, and the event loop cannot read its response.
+    await new Promise((resolve) => process.nextTick(resolve));
+    clock.advanceSync(2500);
+    assert.equal((await decision).isAllowed, true);
   });
-  const key = "k".repeat(20_000);
-  const watches = Array.from({ length: 10 }, () => client.watch({ key }));
-  await Promise.all(watches.map(({ started }) => started));
-  await proxy.stop();
-  const rival = await clientFor(context, { endpoints: cluster.endpoints });
-  await Promise.allSettled(Array.from({ length: 30 }, () => rival.watch({ key }).started));
-  await rival.put(key, "value");
-  await proxy.start();
-  const [events] = await Promise.all([
-    Promise.all(watches.map((watch) => watch.events().next())),
-    until(() => problems.some((text) => text.includes("no memory"))).then(() => rival.close()),
-  ]);
-  assert.ok(events.every(({ value }) => value?.keyValue.text() === "value"));
-});
 
-test("a rate limit keeps deciding on its keys after the store has gone back", async (context) => {
-  await using first = await startTestbed("quorate", { members: 1 });
-  await using second = await startTestbed("quorate", { members: 1 });
-  const proxy = await proxyFor(context, first);
-  const client = await clientFor(context, { endpoints: [proxy.url] });
-  const limiter = client.rateLimit("api", { limit: 3, ...longWindow, timeoutMs: 10_000 });
-  await Promise.all(Array.from({ length: 20 }, () => client.put("key", "")));
-  for (const key of ["ann", "bob", "bob", "bob"]) await limiter.consume(key);
-  await proxy.stop();
-  await proxyFor(context, second, proxy.port);
-  assert.equal((await limiter.consume("ann")).isAllowed, true);
-  await limiter.reset("bob");
-  assert.equal((await limiter.consume("bob")).isAllowed, true);
-});
-
-test("a refund that cannot be written serves the next request", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const proxy = await proxyFor(context, cluster);
-  const client = await clientFor(context, { endpoints: [proxy.url] });
-  const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 });
-  await limiter.consume();
-  await proxy.stop();
-  limiter.refund();
-  await assert.rejects(limiter.consume("other"), { code: "no-quorum" });
-  await proxy.start();
-  await client.put("healthy", "");
-  assert.deepEqual([(await limiter.consume()).isAllowed, (await limiter.consume()).isAllowed], [true, false]);
-});
-
-test("a replica keeps at most one batch of refunds", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const { url } = await proxyFor(context, cluster);
-  const open = async () =>
-    (await clientFor(context, { endpoints: [url] })).rateLimit("api", {
-      limit: 10,
-      ...longWindow,
-    });
-  const [one, other] = [await open(), await open()];
-  await one.consume("ann", 5);
-  one.refund("ann", 5);
-  // This write is not earlier than that of the refund.
-  await one.consume("bob");
-  assert.equal((await other.consume("ann", 9)).isAllowed, true);
-});
-
-test("a costly request that is rejected leaves the rest of the limit to other replicas", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const endpoints = [(await proxyFor(context, cluster)).url];
-  const open = async () =>
-    (await clientFor(context, { endpoints })).rateLimit("api", {
-      limit: 1000,
-      ...longWindow,
-    });
-  const [one, other] = [await open(), await open()];
-  await one.consume("ann", 200);
-  const [cheap, costly] = await Promise.all([other.consume("ann"), other.consume("ann", 900)]);
-  assert.deepEqual([cheap.isAllowed, costly.isAllowed], [true, false]);
-  assert.equal((await other.consume("ann", 900)).isAllowed, false);
-  assert.equal((await one.consume("ann", 799)).isAllowed, true);
-});
-
-test("a stall of the process does not use up the timeout of a rate limit", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const clock = new TestClock();
-  const client = await clientFor(context, { endpoints: [(await proxyFor(context, cluster)).url], clock });
-  const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 2000 });
-  await limiter.consume("ann");
-  const decision = limiter.consume("bob");
-  // The request is sent, and the event loop cannot read its response.
-  await new Promise((resolve) => process.nextTick(resolve));
-  clock.advanceSync(2500);
-  assert.equal((await decision).isAllowed, true);
-});
-
-test("a request whose permit a stall has stranded fails, and is not denied", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const clock = new TestClock();
-  const [client, observer] = [
-    await clientFor(context, { endpoints: cluster.endpoints, clock }),
-    await clientFor(context, { endpoints: cluster.endpoints }),
-  ];
-  const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 2000 });
-  await limiter.consume("ann");
-  const [own = assert.fail()] = await observer.getAll("/quorate/rate-limit/");
-  // This is what the write leaves if it arrives.
-  await observer.put(own.keyText().replace("ann", "bob"), "1");
-  const decision = limiter.consume("bob");
-  await new Promise((resolve) => process.nextTick(resolve));
-  clock.advanceSync(2500);
-  await assert.rejects(decision, { code: "no-quorum" });
+  test("a request whose permit a stall has stranded fails, and is not denied", async (context) => {
+    const clock = new TestClock();
+    const [client, observer] = [
+      await clientFor(context, { endpoints: cluster.endpoints, clock }),
+      await clientFor(context, { endpoints: cluster.endpoints }),
+    ];
+    const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 2000 });
+    await limiter.consume("ann");
+    const [own = assert.fail()] = await observer.getAll("/quorate/rate-limit/api/");
+    // This is what the write leaves if it arrives.
+    await observer.put(own.keyText().replace("ann", "bob"), "1");
+    const decision = limiter.consume("bob");
+    await new Promise((resolve) => process.nextTick(resolve));
+    clock.advanceSync(2500);
+    await assert.rejects(decision, { code: "no-quorum" });
+  });
 });
 
 for (const isEmbedded of [true, false])
