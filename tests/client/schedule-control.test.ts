@@ -2,52 +2,41 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type TestContext, test } from "node:test";
-import { Client, ClientError, type ClientOptions, connect, op, type StoredJobContext } from "@quorate/client";
-import { systemClock } from "@quorate/foundation/system-clock";
-import { until } from "@quorate/testkit";
-import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { onBothServers } from "./both-servers.ts";
+import { Client, ClientError, type ClientOptions, op, type StoredJobContext } from "@quorate/client";
+import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const yearly = "0 2 1 1 *";
 const ignore = (): void => undefined;
 
 /** Collects the process warnings about duplicates that name `text`. */
-function duplicateWarnings(context: TestContext, text: string): string[] {
+function duplicateWarnings(rig: Rig, text: string): string[] {
   const messages: string[] = [];
   const listener = ({ code, message }: Error & { code?: string }): void => {
     if (code === "QUORATE_DUPLICATE_SCHEDULE" && message.includes(text)) messages.push(message);
   };
   process.on("warning", listener);
-  context.after(() => process.off("warning", listener));
+  rig.after(() => process.off("warning", listener));
   return messages;
 }
 
-const succeeded = (client: Client, name: string, count = 1): Promise<unknown> =>
-  until(
+const succeeded = (rig: Rig, client: Client, name: string, count = 1): Promise<unknown> =>
+  rig.until(
     async () =>
       (await client.schedules.get(name).status()).runs.filter(({ status }) => status === "succeeded")
         .length >= count,
   );
 
-onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
-  async function setUp(context: TestContext) {
-    const cluster = await start();
-    const clients: Client[] = [];
-    context.after(() => {
-      for (const client of clients) client.destroy();
-      return cluster.stop();
-    });
-    async function open(options: Partial<ClientOptions> = {}): Promise<Client> {
-      const client = await connect({ endpoints: cluster.endpoints, ...options });
-      clients.push(client);
-      return client;
-    }
-    return { open, admin: await open(), url: cluster.endpoints[0] ?? "" };
+onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
+  async function setUp(rig: Rig) {
+    const cluster = await rig.start();
+    const open = (options: Partial<ClientOptions> = {}) =>
+      rig.connect({ endpoints: cluster.endpoints, ...options });
+    return { open, admin: await open(), url: cluster.url };
   }
 
-  test("every call works for a user with the prefix, and a reader gets the remedy", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("every call works for a user with the prefix, and a reader gets the remedy", async (rig) => {
+    const { open, admin } = await setUp(rig);
     const { auth } = admin;
     for (const name of ["root", "app", "reader", "stranger"]) {
       await auth.addUser(name, "secret");
@@ -65,8 +54,8 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
       as("stranger"),
     ]);
     worker.schedules.handle("mail", ({ argument }) => argument, { keepResult: true });
-    await app.schedules.set("stored", new Date(), { handler: "mail", argument: 5 });
-    await succeeded(app, "stored");
+    await app.schedules.set("stored", new Date(rig.clock.wallNow()), { handler: "mail", argument: 5 });
+    await succeeded(rig, app, "stored");
     const started = Promise.withResolvers<AbortSignal>();
     await worker
       .schedule("declared", yearly, ({ signal }) => (started.resolve(signal), once(signal, "abort")))
@@ -76,7 +65,7 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     await declared.runNow();
     const signal = await started.promise;
     assert.equal(await declared.cancel(), true);
-    await until(() => signal.aborted);
+    await rig.until(() => signal.aborted);
     await declared.reschedule("0 3 1 1 *");
     const shown = (await reader.schedules.list()).map(({ name, cron, runs }) => [
       name,
@@ -100,8 +89,8 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.deepEqual(await reader.schedules.list(), []);
   });
 
-  test("a user who may read only the declared schedules lists those, with a report", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("a user who may read only the declared schedules lists those, with a report", async (rig) => {
+    const { open, admin } = await setUp(rig);
     await admin.schedule("declared", yearly, ignore, { onError: ignore }).pause();
     await admin.schedules.set("stored", yearly, { handler: "any" });
     for (const name of ["root", "app"]) {
@@ -123,8 +112,8 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.match(reports.join(), /the list of stored schedules cannot use its keys/);
   });
 
-  test("a date runs once for a user with some of the keys, who gets the remedy for the rest", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("a date runs once for a user with some of the keys, who gets the remedy for the rest", async (rig) => {
+    const { open, admin } = await setUp(rig);
     for (const name of ["root", "app"]) {
       await admin.auth.addUser(name, "secret");
       await admin.auth.addRole(name);
@@ -139,85 +128,79 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
       onEvent: (event) => event.type === "callback-failed" && reports.push(String(event.error)),
     });
     const remedy = /\/quorate\/finished-schedule\/.*let the user read and write/;
-    const date = new Date();
+    const date = new Date(rig.clock.wallNow());
     let runs = 0;
     const job = (): void => void runs++;
     root.schedule("once", date, job);
-    await succeeded(root, "once");
+    await succeeded(rig, root, "once");
     await root.schedules.get("once").remove();
 
     const again = app.schedule("once", date, job);
-    await until(() => runs + reports.length > 1);
+    await rig.until(() => runs + reports.length > 1);
     assert.match(reports.splice(0).join(), remedy);
     await assert.rejects(again.pause(), { code: "permission-denied", message: remedy });
     await again.stop();
 
     // A date that is still far away cannot have run.
-    const later = app.schedule("later", new Date(Date.now() + 3_600_000), ignore);
-    await until(() => root.get("/quorate/schedule/later/state"));
-    await later.reschedule(new Date(Date.now() + 500));
-    await succeeded(root, "later");
+    const later = app.schedule("later", new Date(rig.clock.wallNow() + 3_600_000), ignore);
+    await rig.until(() => root.get("/quorate/schedule/later/state"));
+    await later.reschedule(new Date(rig.clock.wallNow() + 500));
+    await succeeded(rig, root, "later");
     assert.match(reports.splice(0).join(), remedy);
 
     await root.auth.grantPermission("app", "readwrite", { prefix: "/quorate/finished-schedule/" });
     app.schedule("once", date, job);
     app.schedule("new", date, ignore);
-    await until(() => root.get("/quorate/finished-schedule/new"));
+    await rig.until(() => root.get("/quorate/finished-schedule/new"));
     assert.deepEqual([runs, reports], [1, []]);
   });
 
-  test("a removal reaches a replica that was out of contact, also after the name is declared again", async (context) => {
-    const { open, admin, url } = await setUp(context);
-    const proxy = new Proxy(url);
-    await proxy.start();
-    context.after(() => proxy.stop());
+  test("a removal reaches a replica that was out of contact, also after the name is declared again", async (rig) => {
+    const { open, admin, url } = await setUp(rig);
+    const proxy = await rig.proxy(url);
     const away = await open({ endpoints: [proxy.url], coordination: { ttlSeconds: 2 } });
     const schedule = away.schedule("report", yearly, () => assert.fail(), { onError: ignore });
     const candidates = () => admin.count({ prefix: "/quorate/schedule/report/candidate/" });
-    await until(async () => (await candidates()) === 1);
+    await rig.until(async () => (await candidates()) === 1);
     await proxy.stop();
-    await until(async () => (await candidates()) === 0);
+    await rig.until(async () => (await candidates()) === 0);
     await admin.schedules.get("report").remove();
     await admin.schedule("report", yearly, ignore).pause();
     await proxy.start();
     // The replica's watch has passed the removal when a later schedule of its own has run.
     const later = away.schedule("later", yearly, ignore, { delivery: "at-least-once", onError: ignore });
-    await until(() => later.runNow().catch(ignore));
-    await succeeded(admin, "later");
-    await until(async () => (await candidates()) === 1);
+    await rig.until(() => later.runNow().catch(ignore));
+    await succeeded(rig, admin, "later");
+    await rig.until(async () => (await candidates()) === 1);
     await admin.schedules.get("report").runNow();
-    await succeeded(admin, "report");
+    await succeeded(rig, admin, "report");
     assert.deepEqual([(await schedule.status()).runs.length, await candidates()], [1, 1]);
   });
 
-  test("a replica that has not yet seen a removal cannot bring the record back with a pause", async (context) => {
-    const { open, admin, url } = await setUp(context);
-    const proxy = new Proxy(url);
-    await proxy.start();
-    context.after(() => proxy.stop());
+  test("a replica that has not yet seen a removal cannot bring the record back with a pause", async (rig) => {
+    const { open, admin, url } = await setUp(rig);
+    const proxy = await rig.proxy(url);
     const away = await open({ endpoints: [proxy.url] });
     const schedule = away.schedule("report", yearly, ignore, { onError: ignore });
-    await until(async () => (await admin.count({ prefix: "/quorate/schedule/report/" })) === 2);
+    await rig.until(async () => (await admin.count({ prefix: "/quorate/schedule/report/" })) === 2);
     await proxy.stop();
     await admin.schedules.get("report").remove();
     await proxy.start();
     const codeOf = (error: unknown) => (error as ClientError).code;
-    await until(async () => (await schedule.pause().catch(codeOf)) !== "no-quorum");
+    await rig.until(async () => (await schedule.pause().catch(codeOf)) !== "no-quorum");
     assert.deepEqual(await admin.schedules.list(), []);
     await assert.rejects(schedule.pause(), { code: "not-found" });
   });
 
-  test("a pause that fails after a lost response has an unknown outcome", async (context) => {
-    const { open, admin, url } = await setUp(context);
+  test("a pause that fails after a lost response has an unknown outcome", async (rig) => {
+    const { open, admin, url } = await setUp(rig);
     await admin.schedules.set("report", yearly, { handler: "mail" });
-    const proxy = new Proxy(url);
-    await proxy.start();
-    context.after(() => proxy.stop());
+    const proxy = await rig.proxy(url);
     // The clock is read for each change, between its read and its write.
     let onChange = ignore;
     const client = await open({
       endpoints: [proxy.url],
-      clock: { ...systemClock, wallNow: () => (onChange(), Date.now()) },
+      clock: { ...rig.clock, wallNow: () => (onChange(), rig.clock.wallNow()) },
     });
     onChange = () => {
       proxy.cutsLeft = 1;
@@ -229,79 +212,78 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.equal((await admin.schedules.get("report").status()).isPaused, true);
   });
 
-  test("a date whose record has expired does not run again, and its replicas leave no key", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("a date whose record has expired does not run again, and its replicas leave no key", async (rig) => {
+    const { open, admin } = await setUp(rig);
     let runs = 0;
-    const date = new Date();
+    const date = new Date(rig.clock.wallNow());
     const workers = await Promise.all([open(), open()]);
     const [schedule] = workers.map((worker) =>
       worker.schedule("date", date, () => runs++, { delivery: "at-least-once" }),
     );
-    await until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) >= 3);
-    await succeeded(workers[0], "date");
+    await rig.until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) >= 3);
+    await succeeded(rig, workers[0], "date");
     // A later write of each replica shows that its watch has passed the run.
     for (const [index, worker] of workers.entries()) {
       await worker.schedule(`later-${index}`, yearly, ignore).runNow();
-      await succeeded(worker, `later-${index}`);
+      await succeeded(rig, worker, `later-${index}`);
     }
     await admin.revokeLease((await admin.get("/quorate/schedule/date/state"))?.lease ?? assert.fail());
-    await until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) === 0);
+    await rig.until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) === 0);
     assert.deepEqual([runs, (await schedule?.status())?.next], [1, null]);
   });
 
-  test("a stored date whose retry is canceled gets the lease that deletes it", async (context) => {
-    const { admin } = await setUp(context);
+  test("a stored date whose retry is canceled gets the lease that deletes it", async (rig) => {
+    const { admin } = await setUp(rig);
     admin.schedules.handle("fails", () => assert.fail(), { delivery: "at-least-once", onError: ignore });
-    await admin.schedules.set("date", new Date(), { handler: "fails" });
+    await admin.schedules.set("date", new Date(rig.clock.wallNow()), { handler: "fails" });
     const control = admin.schedules.get("date");
-    await until(async () => (await control.status()).retries.length > 0);
+    await rig.until(async () => (await control.status()).retries.length > 0);
     await control.pause();
     assert.equal(await control.cancel(), true);
-    await until(async () => (await admin.get("/quorate/stored-schedule/date/state"))?.lease !== 0n);
+    await rig.until(async () => (await admin.get("/quorate/stored-schedule/date/state"))?.lease !== 0n);
     assert.deepEqual((await control.status()).retries, []);
   });
 
-  test("a retry keeps its argument when the stored schedule gets another", async (context) => {
-    const { admin } = await setUp(context);
+  test("a retry keeps its argument when the stored schedule gets another", async (rig) => {
+    const { admin } = await setUp(rig);
     const seen: unknown[] = [];
     const job = async ({ attempt, argument }: StoredJobContext): Promise<void> => {
       seen.push(argument);
       if (attempt > 1) return;
-      await admin.schedules.set("date", new Date(Date.now() + 86_400_000), {
+      await admin.schedules.set("date", new Date(rig.clock.wallNow() + 86_400_000), {
         handler: "mail",
         argument: "tomorrow",
       });
       throw new Error("the first attempt fails");
     };
     admin.schedules.handle("mail", job, { delivery: "at-least-once", onError: ignore });
-    await admin.schedules.set("date", new Date(), { handler: "mail", argument: "today" });
-    await succeeded(admin, "date");
+    await admin.schedules.set("date", new Date(rig.clock.wallNow()), { handler: "mail", argument: "today" });
+    await succeeded(rig, admin, "date");
     assert.deepEqual(
       [seen, (await admin.schedules.get("date").status()).argument],
       [["today", "today"], "tomorrow"],
     );
   });
 
-  test("after lost writes, a date that was stored before is skipped, and one that is stored later runs", async (context) => {
-    const { admin } = await setUp(context);
-    const past = new Date(Date.now() - 30_000);
+  test("after lost writes, a date that was stored before is skipped, and one that is stored later runs", async (rig) => {
+    const { admin } = await setUp(rig);
+    const past = new Date(rig.clock.wallNow() - 30_000);
     await admin.schedules.set("before", past, { handler: "mail" });
-    const setMs = Date.now();
-    await until(() => Date.now() > setMs);
-    Client.noteGap(admin, Date.now());
+    const setMs = rig.clock.wallNow();
+    await rig.until(() => rig.clock.wallNow() > setMs);
+    Client.noteGap(admin, rig.clock.wallNow());
     await admin.schedules.set("after", past, { handler: "mail" });
     admin.schedules.handle("mail", ignore, { onError: ignore });
-    await succeeded(admin, "after");
-    await until(async () => (await admin.schedules.get("before").status()).runs[0]?.status === "skipped");
+    await succeeded(rig, admin, "after");
+    await rig.until(async () => (await admin.schedules.get("before").status()).runs[0]?.status === "skipped");
   });
 
-  test("the 20,001st stored schedule is rejected, but changes and removals work", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("the 20,001st stored schedule is rejected, but changes and removals work", async (rig) => {
+    const { open, admin } = await setUp(rig);
     const set = (name: string) => admin.schedules.set(name, yearly, { handler: "many" });
     await set("first");
     const { value } = (await admin.get("/quorate/stored-schedule/first/state")) ?? assert.fail();
-    const filling = await connect({ endpoints: admin.endpoints });
-    context.after(() => filling.close());
+    const filling = await open();
     // Keys that are no schedules do not count.
     await filling.put("/quorate/stored-schedule/many/candidate/0", "{}");
     const names = Array.from({ length: 19_994 }, (_, index) => `/quorate/stored-schedule/${index}/state`);
@@ -326,9 +308,9 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     await setLater("beyond");
   });
 
-  test("a name that is declared twice is reported, and the later job gets the runs", async (context) => {
-    const { admin } = await setUp(context);
-    const warnings = duplicateWarnings(context, '"reloaded');
+  test("a name that is declared twice is reported, and the later job gets the runs", async (rig) => {
+    const { admin } = await setUp(rig);
+    const warnings = duplicateWarnings(rig, '"reloaded');
     const ran: string[] = [];
     const names = Array.from({ length: 8 }, (_, index) => `reloaded-${index}`);
     const declare = (version: string) =>
@@ -336,38 +318,38 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     declare("old");
     const later = declare("new");
     for (const schedule of later) await schedule.runNow();
-    for (const name of names) await succeeded(admin, name);
+    for (const name of names) await succeeded(rig, admin, name);
     assert.deepEqual([ran, warnings.length], [names.map(() => "new"), names.length]);
     assert.match(warnings[0] ?? "", /already declared on this client.*stop the earlier schedule first/);
     await later[0]?.stop();
     await admin.schedules.get("reloaded-0").runNow();
-    await until(() => ran.at(-1) === "old");
+    await rig.until(() => ran.at(-1) === "old");
   });
 
-  test("a name that is declared again after its stop is not reported", async (context) => {
-    const { admin } = await setUp(context);
-    const warnings = duplicateWarnings(context, '"restarted"');
+  test("a name that is declared again after its stop is not reported", async (rig) => {
+    const { admin } = await setUp(rig);
+    const warnings = duplicateWarnings(rig, '"restarted"');
     void admin.schedule("restarted", yearly, ignore).stop();
     await admin.schedule("restarted", yearly, ignore).runNow();
-    await succeeded(admin, "restarted");
+    await succeeded(rig, admin, "restarted");
     assert.deepEqual(warnings, []);
   });
 
-  test("a handler that is declared twice is reported, and replaces the earlier one", async (context) => {
-    const { admin } = await setUp(context);
-    const warnings = duplicateWarnings(context, '"twice"');
+  test("a handler that is declared twice is reported, and replaces the earlier one", async (rig) => {
+    const { admin } = await setUp(rig);
+    const warnings = duplicateWarnings(rig, '"twice"');
     for (const version of ["old", "new"])
       admin.schedules.handle("twice", () => version, { keepResult: true });
-    await admin.schedules.set("date", new Date(), { handler: "twice" });
-    await succeeded(admin, "date");
+    await admin.schedules.set("date", new Date(rig.clock.wallNow()), { handler: "twice" });
+    await succeeded(rig, admin, "date");
     assert.deepEqual(
       [(await admin.schedules.get("date").status()).runs[0]?.result, warnings.length],
       ["new", 1],
     );
   });
 
-  test("list leaves out a damaged record and reports it, and remove deletes it", async (context) => {
-    const { open, admin } = await setUp(context);
+  test("list leaves out a damaged record and reports it, and remove deletes it", async (rig) => {
+    const { open, admin } = await setUp(rig);
     const reports: string[] = [];
     const client = await open({
       onEvent: (event) => event.type === "callback-failed" && reports.push(String(event.error)),

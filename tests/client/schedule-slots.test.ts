@@ -1,19 +1,10 @@
 /** Which slots run after an outage, a pause, a change of times or a removal, and how the others are reported. */
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
-import {
-  type Client,
-  type ClientError,
-  connect,
-  type JobContext,
-  op,
-  type ScheduleOptions,
-} from "@quorate/client";
+import { type ClientError, type JobContext, op, type ScheduleOptions } from "@quorate/client";
 import { formatFinished } from "@quorate/client/schedule-state";
-import { systemClock } from "@quorate/foundation/system-clock";
-import { until } from "@quorate/testkit";
-import { onBothServers } from "./both-servers.ts";
+import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const hourly = "0 * * * *";
 const yearly = "0 2 1 6 *";
@@ -22,25 +13,21 @@ const hourMs = 3_600_000;
 const handler = "mail";
 const at = (hours: number): Date => new Date(startMs + hours * hourMs);
 
-onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (start, kind) => {
+onSimulatedAndEtcd("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (test, kind) => {
   /** On etcd, a late slot runs only if that is asked for. */
   const runsLate: ScheduleOptions = kind === "etcd" ? { missed: "latest" } : {};
 
   /** Starts a store, and a client whose wall clock shows `time.hours`. */
-  async function setUp(context: TestContext, choice: ScheduleOptions = runsLate) {
-    const cluster = await start();
+  async function setUp(rig: Rig, choice: ScheduleOptions = runsLate) {
+    const cluster = await rig.start();
     const time = { hours: 0.5 };
     const clock = {
-      ...systemClock,
+      ...rig.clock,
       wallNow: (): number => at(time.hours).getTime(),
       setTimer: (callback: () => void, delayMs: number) =>
-        systemClock.setTimer(callback, delayMs === 30_000 ? 10 : delayMs),
+        rig.clock.setTimer(callback, delayMs === 30_000 ? 10 : delayMs),
     };
-    const client: Client = await connect({ endpoints: cluster.endpoints, clock });
-    context.after(() => {
-      client.destroy();
-      return cluster.stop();
-    });
+    const client = await rig.connect({ endpoints: cluster.endpoints, clock });
     const runs: number[] = [];
     const errors: ClientError[] = [];
     const job = ({ slot }: JobContext) => runs.push((slot.getTime() - startMs) / hourMs);
@@ -55,17 +42,18 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
       /** Declares the schedule, and waits until this replica is its candidate. */
       declare: async (when: string | Date, work: (context: JobContext) => unknown = job) => {
         const schedule = client.schedule("job", when, work, options);
-        await until(async () => (await control.status()).replicas === 1);
+        await rig.until(async () => (await control.status()).replicas === 1);
         return schedule;
       },
       untilHistory: (...expected: string[]) =>
-        until(async () => (await history()).join() === expected.join()),
-      untilReported: (pattern: RegExp) => until(() => errors.find(({ message }) => pattern.test(message))),
+        rig.until(async () => (await history()).join() === expected.join()),
+      untilReported: (pattern: RegExp) =>
+        rig.until(() => errors.find(({ message }) => pattern.test(message))),
     };
   }
 
-  test("the latest slot of an outage runs, and the others are reported", async (context) => {
-    const { time, declare, runs, untilHistory, untilReported } = await setUp(context);
+  test("the latest slot of an outage runs, and the others are reported", async (rig) => {
+    const { time, declare, runs, untilHistory, untilReported } = await setUp(rig);
     await (await declare(hourly)).stop();
     time.hours = 3.5;
     await declare(hourly);
@@ -75,11 +63,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
   });
 
   if (kind === "etcd")
-    test("by default, a store that records no restore runs no late slot, but a date that is set late", async (context) => {
-      const { client, time, declare, job, options, runs, untilHistory, untilReported } = await setUp(
-        context,
-        {},
-      );
+    test("by default, a store that records no restore runs no late slot, but a date that is set late", async (rig) => {
+      const { client, time, declare, job, options, runs, untilHistory, untilReported } = await setUp(rig, {});
       await (await declare(hourly)).stop();
       await client.schedules.set("date", at(1.25), { handler });
       time.hours = 1.5;
@@ -92,14 +77,14 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
       client.schedules.handle(handler, job, options);
       await untilReported(/01:15:00.000Z: .*records no restore/);
       await client.schedules.set("past", at(0.25), { handler });
-      await until(() => runs.length === 1);
+      await rig.until(() => runs.length === 1);
       time.hours = 2;
       await untilHistory("1 skipped", "2 succeeded");
       assert.deepEqual(runs, [0.25, 2]);
     });
 
-  test("the slots of a pause and of an overlap are recorded and reported", async (context) => {
-    const { time, declare, untilHistory, untilReported } = await setUp(context);
+  test("the slots of a pause and of an overlap are recorded and reported", async (rig) => {
+    const { time, declare, untilHistory, untilReported } = await setUp(rig);
     const schedule = await declare(hourly, () => (time.hours = 3.5));
     await schedule.pause();
     time.hours = 1.001;
@@ -110,8 +95,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     await untilHistory("1 skipped", "2 succeeded", "3 skipped");
   });
 
-  test("a slot that is due runs although a declaration or reschedule changes the times", async (context) => {
-    const { time, declare, control, untilHistory } = await setUp(context);
+  test("a slot that is due runs although a declaration or reschedule changes the times", async (rig) => {
+    const { time, declare, control, untilHistory } = await setUp(rig);
     await (await declare(hourly)).stop();
     time.hours = 1.75;
     const changed = await declare("30 * * * *");
@@ -128,8 +113,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     await untilHistory("1 succeeded", "2.5 succeeded");
   });
 
-  test("a declaration that changes the times to a past date is reported, and does not run", async (context) => {
-    const { time, declare, untilHistory, untilReported } = await setUp(context);
+  test("a declaration that changes the times to a past date is reported, and does not run", async (rig) => {
+    const { time, declare, untilHistory, untilReported } = await setUp(rig);
     await (await declare(yearly)).stop();
     time.hours = 1.001;
     await declare(at(1));
@@ -137,8 +122,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     await untilHistory("1 skipped");
   });
 
-  test("stored dates that were due at a change run with their own arguments, up to a limit", async (context) => {
-    const { client, time, options } = await setUp(context);
+  test("stored dates that were due at a change run with their own arguments, up to a limit", async (rig) => {
+    const { client, time, options } = await setUp(rig);
     const set = (hour: number) => client.schedules.set("job", at(hour), { handler, argument: hour });
     const hours = Array.from({ length: 17 }, (_, index) => index + 1);
     for (const hour of hours) {
@@ -148,12 +133,12 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     await assert.rejects(set(18), { code: "busy", message: /16 earlier times/ });
     const seen: unknown[] = [];
     client.schedules.handle(handler, ({ argument }) => seen.push(argument), options);
-    await until(() => seen.length >= hours.length);
+    await rig.until(() => seen.length >= hours.length);
     assert.deepEqual(seen, hours);
   });
 
-  test("a date runs once although its record expires or is removed, and it is stored or declared again", async (context) => {
-    const { client, job, options, control, runs, errors, untilHistory } = await setUp(context);
+  test("a date runs once although its record expires or is removed, and it is stored or declared again", async (rig) => {
+    const { client, job, options, control, runs, errors, untilHistory } = await setUp(rig);
     const key = "/quorate/stored-schedule/job/state";
     client.schedules.handle(handler, job, options);
     await client.schedules.set("job", at(0.25), { handler });
@@ -176,8 +161,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     assert.deepEqual([runs, errors], [[0.25, 0.5], []]);
   });
 
-  test("a removed schedule that a replica with a slower clock creates again does not repeat its last slot", async (context) => {
-    const { time, declare, control, runs, untilHistory } = await setUp(context);
+  test("a removed schedule that a replica with a slower clock creates again does not repeat its last slot", async (rig) => {
+    const { time, declare, control, runs, untilHistory } = await setUp(rig);
     const first = await declare(hourly);
     time.hours = 1;
     await untilHistory("1 succeeded");
@@ -188,8 +173,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     assert.deepEqual([(await control.status()).next, runs], [at(2), [1]]);
   });
 
-  test("a declaration with the name of a stored schedule waits for its removal, and repeats no slot", async (context) => {
-    const { client, time, job, options, control, runs, untilHistory, untilReported } = await setUp(context);
+  test("a declaration with the name of a stored schedule waits for its removal, and repeats no slot", async (rig) => {
+    const { client, time, job, options, control, runs, untilHistory, untilReported } = await setUp(rig);
     await client.schedules.set("job", hourly, { handler });
     client.schedules.handle(handler, job, options);
     client.schedule("job", hourly, job, options);
@@ -201,14 +186,14 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
       [handler],
     );
     await control.remove();
-    await until(async () => (await control.status()).replicas === 1);
+    await rig.until(async () => (await control.status()).replicas === 1);
     time.hours = 2;
     await untilHistory("2 succeeded");
     assert.deepEqual(runs, [1, 2]);
   });
 
-  test("beyond 10,000 finished names the oldest are forgotten, and their dates are rejected", async (context) => {
-    const { client, job, options, untilHistory } = await setUp(context);
+  test("beyond 10,000 finished names the oldest are forgotten, and their dates are rejected", async (rig) => {
+    const { client, job, options, untilHistory } = await setUp(rig);
     const prefix = "/quorate/finished-schedule/";
     const dateOf = (index: number): Date => new Date(at(-10).getTime() + 1_000 * index);
     const puts = Array.from({ length: 10_001 }, (_, index) =>

@@ -2,20 +2,9 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type TestContext, test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
-import {
-  type Client,
-  type ClientOptions,
-  connect,
-  type JobContext,
-  op,
-  type Schedule,
-} from "@quorate/client";
-import { systemClock } from "@quorate/foundation/system-clock";
-import { until } from "@quorate/testkit";
-import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { onBothServers } from "./both-servers.ts";
+import { type Client, type ClientOptions, type JobContext, op, type Schedule } from "@quorate/client";
+import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const dayMs = 86_400_000;
 const daily = "0 2 * * *";
@@ -24,45 +13,37 @@ const firstSlotMs = Date.parse("2030-01-02T02:00Z");
 const hourMs = 3_600_000;
 
 /** A wall clock that moves only when it is set. Sleeps until a slot are short, and so is a wait for another replica, unless `isPatient`. */
-function manualTime(isPatient = false) {
+function manualTime(rig: Rig, isPatient: boolean) {
   const time = {
     wallMs: firstSlotMs - dayMs / 2,
     clock: {
-      ...systemClock,
+      ...rig.clock,
       wallNow: (): number => time.wallMs,
-      now: (): number => systemClock.now() / (isPatient ? 1_000 : 1),
+      now: (): number => rig.clock.now() / (isPatient ? 1_000 : 1),
       setTimer: (callback: () => void, delayMs: number) =>
-        systemClock.setTimer(callback, delayMs === 30_000 ? 10 : delayMs),
+        rig.clock.setTimer(callback, delayMs === 30_000 ? 10 : delayMs),
     },
   };
   return time;
 }
 
-onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
+onSimulatedAndEtcd("schedules", { concurrency: 2, timeout: 180_000 }, (test) => {
   /** Starts a store of its own for a test. */
-  async function setUp(context: TestContext, isPatient = false) {
-    const cluster = await start();
-    const time = manualTime(isPatient);
-    const clients: Client[] = [];
-    context.after(() => {
-      for (const client of clients) client.destroy();
-      return cluster.stop();
-    });
-    async function open(replica: string, options: Partial<ClientOptions> = {}): Promise<Client> {
+  async function setUp(rig: Rig, isPatient = false) {
+    const cluster = await rig.start();
+    const time = manualTime(rig, isPatient);
+    function open(replica: string, options: Partial<ClientOptions> = {}): Promise<Client> {
       const coordination = { replica, ttlSeconds: 3_600, ...options.coordination };
-      clients.push(
-        await connect({ endpoints: cluster.endpoints, clock: time.clock, ...options, coordination }),
-      );
-      return clients.at(-1) ?? assert.fail();
+      return rig.connect({ endpoints: cluster.endpoints, clock: time.clock, ...options, coordination });
     }
     const observer = await open("observer");
     const keysOf = (name: string, kind: string) => observer.getAll(`/quorate/schedule/${name}/${kind}/`);
     return {
-      ...{ time, open, observer, keysOf, url: cluster.endpoints[0] ?? "" },
+      ...{ time, open, observer, keysOf, url: cluster.url },
       replicas: await Promise.all(["a", "b", "c"].map((replica) => open(replica))),
       entries: async () => (await observer.maintenance.status()).raftIndex,
       untilListed: (name: string, count: number) =>
-        until(async () => (await keysOf(name, "candidate")).length === count),
+        rig.until(async () => (await keysOf(name, "candidate")).length === count),
       statuses: async (name: string): Promise<string[]> => {
         const state = (await observer.get(`/quorate/schedule/${name}/state`))?.json() as {
           history: { status: string }[];
@@ -72,8 +53,8 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     };
   }
 
-  test("a daily run on three replicas costs two log entries, also after its replica has stopped", async (context) => {
-    const { time, replicas, observer, url, entries, untilListed, statuses } = await setUp(context, true);
+  test("a daily run on three replicas costs two log entries, also after its replica has stopped", async (rig) => {
+    const { time, replicas, observer, url, entries, untilListed, statuses } = await setUp(rig, true);
     let ran: Schedule | undefined;
     for (const client of replicas) {
       const schedule: Schedule = client.schedule("cost", daily, () => (ran = schedule));
@@ -81,7 +62,7 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     await untilListed("cost", 3);
     // After a few seconds, the leader logs a checkpoint of each lease that has not been renewed yet.
     for (const id of await observer.leaseIds())
-      await (await fetch(`${url}/v3/lease/keepalive`, { method: "POST", body: `{"ID":"${id}"}` })).text();
+      await rig.request(`${url}/v3/lease/keepalive`, `{"ID":"${id}"}`);
     for (const day of [0, 1, 2]) {
       if (day === 2) await ran?.stop();
       // A replica lists a new schedule only when its watch has caught up, and so knows its rank. A response can overtake the watch.
@@ -92,13 +73,13 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       }
       const before = await entries();
       time.wallMs = firstSlotMs + day * dayMs;
-      await until(async () => (await statuses("cost")).length > day);
+      await rig.until(async () => (await statuses("cost")).length > day);
       assert.equal((await entries()) - before, 2);
     }
   });
 
-  test("a slot runs although the replicas that would try first have died", async (context) => {
-    const { time, replicas, keysOf, untilListed } = await setUp(context);
+  test("a slot runs although the replicas that would try first have died", async (rig) => {
+    const { time, replicas, keysOf, untilListed } = await setUp(rig);
     const ran = Promise.withResolvers<string>();
     for (const client of replicas)
       client.schedule("dead", daily, () => ran.resolve(client.coordination.replica));
@@ -116,8 +97,8 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     ["a retry among processes with one name", ["x", "x"], { delivery: "at-least-once", attemptsMax: 8 }],
     ["a slot that has waited for a failing run", ["x", "y"], { overlap: "wait", missed: "all" }],
   ] as const)
-    test(`${title} moves away from a broken replica`, async (context) => {
-      const { time, open, untilListed, statuses } = await setUp(context);
+    test(`${title} moves away from a broken replica`, async (rig) => {
+      const { time, open, untilListed, statuses } = await setUp(rig);
       let broken: Client | undefined;
       for (const client of await Promise.all(names.map((name) => open(name)))) {
         const job = (): void => {
@@ -130,24 +111,26 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       }
       await untilListed("move", 2);
       time.wallMs = firstSlotMs;
-      await until(async () => {
+      await rig.until(async () => {
         const seen = await statuses("move");
         if (seen.length > 0 && "delivery" in options) time.wallMs += 1000;
         return seen.includes("succeeded");
       });
     });
 
-  test("200 schedules with one slot each run once, and share log entries and a lease", async (context) => {
-    const { time, replicas, observer, entries } = await setUp(context, true);
+  test("200 schedules with one slot each run once, and share log entries and a lease", async (rig) => {
+    const { time, replicas, observer, entries } = await setUp(rig, true);
     const names = Array.from({ length: 200 }, (_, index) => `many-${index}`);
     const ran: string[] = [];
     const schedules = replicas.flatMap((client) =>
       names.map((name) => client.schedule(name, daily, () => ran.push(name))),
     );
-    await until(async () => (await observer.count({ prefix: "/quorate/schedule/" })) === 4 * names.length);
+    await rig.until(
+      async () => (await observer.count({ prefix: "/quorate/schedule/" })) === 4 * names.length,
+    );
     const before = await entries();
     time.wallMs = firstSlotMs;
-    await until(() => ran.length >= names.length);
+    await rig.until(() => ran.length >= names.length);
     assert.ok((await entries()) - before < 2 * names.length);
     assert.equal((await observer.leaseIds()).length, 3);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
@@ -156,51 +139,51 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.equal(await observer.count({ prefix: "/quorate/schedule/" }), names.length);
   });
 
-  test("a new expression returns to the record when the last replica with the old one stops", {
-    timeout: 30_000,
-  }, async (context) => {
-    const { time, open, observer, untilListed, statuses } = await setUp(context);
-    const hasCron = async (cron: string) =>
-      (await observer.get("/quorate/schedule/changed/state"))?.text().includes(cron);
-    const old = (await open("old")).schedule("changed", daily, () => undefined);
-    await untilListed("changed", 1);
-    (await open("new")).schedule("changed", "0 5 * * *", () => undefined);
-    await untilListed("changed", 2);
-    time.wallMs = firstSlotMs;
-    await until(async () => (await statuses("changed")).length === 1);
-    assert.ok(await hasCron(daily));
-    await old.stop();
-    await until(() => hasCron("0 5 * * *"));
-  });
+  test(
+    "a new expression returns to the record when the last replica with the old one stops",
+    async (rig) => {
+      const { time, open, observer, untilListed, statuses } = await setUp(rig);
+      const hasCron = async (cron: string) =>
+        (await observer.get("/quorate/schedule/changed/state"))?.text().includes(cron);
+      const old = (await open("old")).schedule("changed", daily, () => undefined);
+      await untilListed("changed", 1);
+      (await open("new")).schedule("changed", "0 5 * * *", () => undefined);
+      await untilListed("changed", 2);
+      time.wallMs = firstSlotMs;
+      await rig.until(async () => (await statuses("changed")).length === 1);
+      assert.ok(await hasCron(daily));
+      await old.stop();
+      await rig.until(() => hasCron("0 5 * * *"));
+    },
+    { timeout: 30_000 },
+  );
 
-  test("a client that has a schedule twice runs each slot once", async (context) => {
-    const { time, observer, untilListed, statuses } = await setUp(context);
+  test("a client that has a schedule twice runs each slot once", async (rig) => {
+    const { time, observer, untilListed, statuses } = await setUp(rig);
     let runs = 0;
     const schedules = [0, 1].map(() => observer.schedule("twice", daily, () => runs++));
     await untilListed("twice", 2);
     time.wallMs = firstSlotMs;
-    await until(async () => (await statuses("twice")).length > 0);
+    await rig.until(async () => (await statuses("twice")).length > 0);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
     assert.equal(runs, 1);
   });
 
-  test("a claim whose response is lost starts its job once", async (context) => {
-    const { time, open, url, untilListed, statuses } = await setUp(context);
-    const proxy = new Proxy(url);
-    await proxy.start();
-    context.after(() => proxy.stop());
+  test("a claim whose response is lost starts its job once", async (rig) => {
+    const { time, open, url, untilListed, statuses } = await setUp(rig);
+    const proxy = await rig.proxy(url);
     const client = await open("proxied", { endpoints: [proxy.url] });
     let runs = 0;
     client.schedule("response", daily, () => runs++, { onError: () => undefined });
     await untilListed("response", 1);
     proxy.cutsLeft = 1;
     time.wallMs = firstSlotMs;
-    await until(async () => (await statuses("response")).length > 0);
+    await rig.until(async () => (await statuses("response")).length > 0);
     assert.deepEqual([runs, await statuses("response")], [1, ["succeeded"]]);
   });
 
-  test("a stop leaves the claim of a job that ignores its signal for one TTL, although its lease lives on", async (context) => {
-    const { observer, keysOf } = await setUp(context);
+  test("a stop leaves the claim of a job that ignores its signal for one TTL, although its lease lives on", async (rig) => {
+    const { observer, keysOf } = await setUp(rig);
     observer.schedule("other", daily, () => undefined, { ttlSeconds: 6 });
     const started = Promise.withResolvers<void>();
     const hang = (): Promise<void> => new Promise(() => started.resolve());
@@ -213,18 +196,18 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     await started.promise;
     await schedule.stop();
     assert.equal((await keysOf("stuck", "run")).length, 1);
-    await until(
+    await rig.until(
       async () => (await keysOf("stuck", "run")).length + (await keysOf("stuck", "candidate")).length === 0,
     );
     assert.equal((await observer.leaseIds()).length, 1);
   });
 
-  test("a claim that comes back after its job has ended is recorded as lost, and not run again", async (context) => {
-    const { observer, replicas, keysOf, statuses } = await setUp(context);
+  test("a claim that comes back after its job has ended is recorded as lost, and not run again", async (rig) => {
+    const { observer, replicas, keysOf, statuses } = await setUp(rig);
     const backup: Awaited<ReturnType<Client["getAll"]>>[] = [];
     const job = async () => backup.push(await observer.getAll("/quorate/schedule/restored/"));
     await observer.schedule("restored", daily, job).runNow();
-    await until(async () => (await statuses("restored")).length > 0);
+    await rig.until(async () => (await statuses("restored")).length > 0);
     // This replica has seen the end once it has started a later run.
     await new Promise((resolve) => void observer.schedule("later", daily, resolve).runNow());
     const puts = (backup[0] ?? []).map(({ key, value, lease }) => op.put(key, value, { lease }));
@@ -232,12 +215,12 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       ?.txn()
       .do(...puts)
       .commit();
-    await until(async () => (await keysOf("restored", "run")).length === 0);
+    await rig.until(async () => (await keysOf("restored", "run")).length === 0);
     assert.deepEqual([backup.length, await statuses("restored")], [1, ["lost"]]);
   });
 
-  test("a pause holds on all replicas and outlasts them, and runNow runs during it", async (context) => {
-    const { time, replicas, open, statuses } = await setUp(context);
+  test("a pause holds on all replicas and outlasts them, and runNow runs during it", async (rig) => {
+    const { time, replicas, open, statuses } = await setUp(rig);
     const slots: number[] = [];
     const job = ({ slot }: JobContext) => slots.push(slot.getTime());
     const [first] = replicas.map((client) => client.schedule("paused", daily, job, { missed: "all" }));
@@ -246,18 +229,18 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     time.wallMs = firstSlotMs + 5;
     const schedule = (await open("later")).schedule("paused", daily, job, { missed: "all" });
     const requested = await schedule.runNow();
-    await until(async () => (await statuses("paused")).length > 0);
+    await rig.until(async () => (await statuses("paused")).length > 0);
     const { isPaused, next } = await schedule.status();
     assert.deepEqual([slots, isPaused, next?.getTime()], [[requested.getTime()], true, firstSlotMs]);
     await schedule.resume();
-    await until(() => slots.length === 2);
+    await rig.until(() => slots.length === 2);
     assert.deepEqual([slots[1], (await schedule.status()).isPaused], [firstSlotMs, false]);
     await schedule.stop();
     await assert.rejects(schedule.runNow(), { code: "closed" });
   });
 
-  test("of a pause and a resume that are not awaited, the later one wins", async (context) => {
-    const client = await (await setUp(context)).open("a");
+  test("of a pause and a resume that are not awaited, the later one wins", async (rig) => {
+    const client = await (await setUp(rig)).open("a");
     const schedule = client.schedule("ordered", daily, () => undefined);
     await schedule.resume();
     await Promise.all([schedule.pause(), schedule.resume()]);
@@ -267,8 +250,8 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.equal((await schedule.status()).isPaused, true);
   });
 
-  test("a user who may use only one schedule's keys runs that schedule", async (context) => {
-    const { open } = await setUp(context);
+  test("a user who may use only one schedule's keys runs that schedule", async (rig) => {
+    const { open } = await setUp(rig);
     const { auth } = await open("root");
     for (const name of ["root", "app"]) {
       await auth.addUser(name, "secret");
@@ -285,8 +268,8 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.match((await denied.promise).message, /^schedule "theirs" cannot use its keys/);
   });
 
-  test("onRun gets each failed, succeeded and skipped run once", async (context) => {
-    const { time, open, untilListed } = await setUp(context);
+  test("onRun gets each failed, succeeded and skipped run once", async (rig) => {
+    const { time, open, untilListed } = await setUp(rig);
     const seen: string[] = [];
     const job = ({ slot }: JobContext): void => assert.ok(slot.getTime() > firstSlotMs);
     for (const replica of ["x", "y"]) {
@@ -298,22 +281,23 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     await untilListed("seen", 2);
     for (const [index, offsetMs] of [0, dayMs, 2 * dayMs + hourMs].entries()) {
       time.wallMs = firstSlotMs + offsetMs;
-      await until(() => seen.length > index);
+      await rig.until(() => seen.length > index);
     }
     assert.deepEqual(seen, ["seen failed", "seen succeeded", "seen skipped"]);
   });
 
-  const waysToAwait: Readonly<Record<string, (stop: () => Promise<void>) => Promise<unknown>>> = {
+  const waysToAwait = (rig: Rig): Record<string, (stop: () => Promise<void>) => Promise<unknown>> => ({
     directly: (stop) => stop(),
-    "after other work": (stop) => nextTurn().then(() => Promise.all([stop(), nextTurn()])),
-    "through a callback": (stop) => new Promise((resolve) => setImmediate(() => void stop().then(resolve))),
-  };
+    "after other work": (stop) => rig.nextTurn().then(() => Promise.all([stop(), rig.nextTurn()])),
+    "through a callback": (stop) =>
+      new Promise((resolve) => rig.clock.defer(() => void stop().then(resolve))),
+  });
 
-  test("a job or a task that awaits its own stop, or its client's close, continues and ends as usual", async (context) => {
-    const { open, observer, statuses } = await setUp(context);
+  test("a job or a task that awaits its own stop, or its client's close, continues and ends as usual", async (rig) => {
+    const { open, observer, statuses } = await setUp(rig);
     const errors: Error[] = [];
     const options = { stopTimeoutMs: hourMs, onError: (error: Error) => errors.push(error) };
-    for (const [way, awaitIt] of Object.entries(waysToAwait))
+    for (const [way, awaitIt] of Object.entries(waysToAwait(rig)))
       for (const method of ["stop", "close"]) {
         const name = `${method} ${way}`;
         const [first, second] = [await open("job"), await open("task")];
@@ -324,7 +308,7 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
           options,
         );
         await schedule.runNow().catch(() => undefined);
-        await until(async () => (await statuses(name)).length > 0);
+        await rig.until(async () => (await statuses(name)).length > 0);
         assert.deepEqual(await statuses(name), ["succeeded"]);
         const returned = Promise.withResolvers<unknown>();
         const singleton: AsyncDisposable = second.singleton(
@@ -336,9 +320,9 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
           options,
         );
         await returned.promise;
-        await until(async () => (await observer.count({ prefix: "/quorate/singleton/" })) === 0);
+        await rig.until(async () => (await observer.count({ prefix: "/quorate/singleton/" })) === 0);
         if (method === "close")
-          await until(() =>
+          await rig.until(() =>
             first.get("key").then(
               () => false,
               () => true,
@@ -348,8 +332,8 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.deepEqual(errors, []);
   });
 
-  test("a job's close waits for the other jobs, and that wait does not count against its own timeout", async (context) => {
-    const { open, statuses } = await setUp(context);
+  test("a job's close waits for the other jobs, and that wait does not count against its own timeout", async (rig) => {
+    const { open, statuses } = await setUp(rig);
     const client = await open("job");
     const [started, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<string[]>()];
     const slowJob = async ({ signal }: JobContext): Promise<void> => {
@@ -369,12 +353,12 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       .runNow()
       .catch(() => undefined);
     assert.equal((await closed.promise).length, 1);
-    await until(async () => (await statuses("closer")).length > 0);
+    await rig.until(async () => (await statuses("closer")).length > 0);
     assert.deepEqual(await statuses("closer"), ["succeeded"]);
   });
 
-  test("a job's close waits for another run of its own schedule", async (context) => {
-    const { open, observer } = await setUp(context);
+  test("a job's close waits for another run of its own schedule", async (rig) => {
+    const { open, observer } = await setUp(rig);
     const client = await open("job");
     const [closing, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
     let [runs, hasFirstEnded] = [0, false];
@@ -391,13 +375,13 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     };
     const schedule = client.schedule("overlapping", daily, job, { overlap: "allow", stopTimeoutMs: hourMs });
     await schedule.runNow();
-    await until(() => runs === 1);
+    await rig.until(() => runs === 1);
     await schedule.runNow().catch(() => undefined);
     assert.equal(await closed.promise, true);
   });
 
-  test("a job's close does not wait for another run that has used up its time to stop", async (context) => {
-    const client = await (await setUp(context)).open("job");
+  test("a job's close does not wait for another run that has used up its time to stop", async (rig) => {
+    const client = await (await setUp(rig)).open("job");
     const [isClosing, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     let runs = 0;
     const job = async ({ signal }: JobContext): Promise<void> => {
@@ -413,14 +397,14 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       onError() {},
     });
     await schedule.runNow();
-    await until(() => runs === 1);
+    await rig.until(() => runs === 1);
     await schedule.runNow();
     await isClosing.promise;
     await Promise.all([client.close(), closed.promise]);
   });
 
-  test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (context) => {
-    const { observer, statuses } = await setUp(context);
+  test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (rig) => {
+    const { observer, statuses } = await setUp(rig);
     const [stoppedItself, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const job = async ({ signal }: JobContext): Promise<void> => {
       await schedule.stop();
