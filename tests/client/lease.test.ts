@@ -2,12 +2,11 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
-import { type Client, ClientError, type ClientEvent, connect, type Lease } from "@quorate/client";
+import { type Client, ClientError, type ClientEvent, type Lease } from "@quorate/client";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
 import { TestClock } from "@quorate/testkit/clock";
-import { onBothServers } from "./both-servers.ts";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 async function aborted(signal: AbortSignal): Promise<ClientError> {
   if (!signal.aborted) await once(signal, "abort");
@@ -21,15 +20,19 @@ async function deleted(client: Client, key: string, startRevision: number): Prom
     if (event.type === "delete") return;
 }
 
-onBothServers("leases", {}, (start) => {
-  test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (context) => {
-    await using cluster = await start();
+onSimulatedAndEtcd("leases", {}, (test) => {
+  test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (rig) => {
+    const cluster = await rig.start();
     // The client's clock stops during the restart, which can take longer than the TTL on a busy machine.
     const clock = new TestClock();
     let isRestarting = false;
-    const ticker = setInterval(() => isRestarting || clock.advanceSync(20), 20);
-    context.after(() => clearInterval(ticker));
-    await using client = await connect({ endpoints: cluster.endpoints, clock });
+    const tick = (): void => {
+      if (!isRestarting) clock.advanceSync(20);
+      cancelTick = rig.clock.setTimer(tick, 20);
+    };
+    let cancelTick = rig.clock.setTimer(tick, 20);
+    rig.after(() => cancelTick());
+    await using client = await rig.connect({ endpoints: cluster.endpoints, clock });
     const lease = await client.lease({ ttlSeconds: 2 });
     await client.put("kept", "", { lease });
     const grant = LeaseGrantRequest.create({ ttl: 1 });
@@ -37,8 +40,8 @@ onBothServers("leases", {}, (start) => {
     const { revision } = await client.put("orphan", "", { lease: orphan.id });
     await deleted(client, "orphan", revision);
     isRestarting = true;
-    await cluster.machines[0]?.stop("kill");
-    await cluster.serve();
+    await cluster.members[0]?.kill();
+    await cluster.members[0]?.serve();
     isRestarting = false;
     const again = await client.rpc(leaseService.methods.leaseGrant, grant, { repeatable: true });
     await client.put("orphan", "", { lease: again.id, repeatable: true });
@@ -55,13 +58,13 @@ onBothServers("leases", {}, (start) => {
     assert.deepEqual(await client.leaseIds(), []);
   });
 
-  test("a lease is reported lost while its server is paused, and replaced when it resumes", async () => {
-    await using cluster = await start();
-    const [member] = cluster.machines;
+  test("a lease is reported lost while its server is paused, and replaced when it resumes", async (rig) => {
+    const cluster = await rig.start();
+    const [member] = cluster.members;
     assert.ok(member !== undefined);
     const events: string[] = [];
     const onEvent = ({ type }: ClientEvent): void => void events.push(type);
-    await using client = await connect({ endpoints: cluster.endpoints, onEvent });
+    await using client = await rig.connect({ endpoints: cluster.endpoints, onEvent });
     const regranted = Promise.withResolvers<Lease>();
     let tries = 0;
     const lease = await client.lease({
@@ -74,11 +77,11 @@ onBothServers("leases", {}, (start) => {
         regranted.resolve(next);
       },
     });
-    member.signal("SIGSTOP");
+    const resume = member.pause();
     const error = await aborted(lease.signal);
     assert.equal(error.code, "lease-lost");
     assert.throws(() => lease.throwIfLost(), { code: "lease-lost" });
-    member.signal("SIGCONT");
+    resume();
     const next = await regranted.promise;
     assert.ok(next.isHeld() && !lease.isHeld());
     assert.ok(events.includes("lease-lost") && events.includes("callback-failed"));
@@ -88,25 +91,26 @@ onBothServers("leases", {}, (start) => {
     assert.equal(await client.get("again"), null);
   });
 
-  test("renewal fails over to another member when the current one stops responding", async () => {
-    await using cluster = await start(3);
-    await using client = await connect({ endpoints: cluster.endpoints, random: () => 0 });
+  test("renewal fails over to another member when the current one stops responding", async (rig) => {
+    const cluster = await rig.start(3);
+    await using client = await rig.connect({ endpoints: cluster.endpoints, random: () => 0 });
     const lease = await client.lease({ ttlSeconds: 4 });
-    await client.put("kept", "", { lease });
-    cluster.machines[0]?.signal("SIGSTOP");
+    // The failover needs short elections, so a busy machine can change the leader during this write.
+    await client.put("kept", "", { lease, repeatable: true });
+    cluster.members[0]?.pause();
     // As long as it would have lasted without a renewal.
     for (let waits = 0; waits < 45; waits += 1) {
-      await setTimeout(100);
+      await pause(rig.clock, 100);
       assert.ok(lease.isHeld());
     }
-    await using other = await connect({ endpoints: cluster.endpoints.slice(1) });
+    await using other = await rig.connect({ endpoints: cluster.endpoints.slice(1) });
     assert.notEqual(await other.get("kept"), null);
   });
 
-  test("a lease's signal aborts when another client revokes it or its own client closes", async () => {
-    await using cluster = await start();
-    await using client = await connect({ endpoints: cluster.endpoints });
-    const other = await connect({ endpoints: cluster.endpoints });
+  test("a lease's signal aborts when another client revokes it or its own client closes", async (rig) => {
+    const cluster = await rig.start();
+    await using client = await rig.connect({ endpoints: cluster.endpoints });
+    const other = await rig.connect({ endpoints: cluster.endpoints });
     const lease = await client.lease({ ttlSeconds: 1 });
     await other.revokeLease(lease.id);
     assert.equal((await aborted(lease.signal)).code, "lease-lost");

@@ -9,14 +9,14 @@ import { join } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { type Client, connect, type Watch, type WatchEvent } from "@quorate/client";
 import { scratch, until } from "@quorate/testkit";
-import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const root = { username: "root", password: "pw of root" };
 const app = { username: "app", password: "pw of app" };
 
-async function addUsers(endpoints: readonly string[]): Promise<void> {
-  await using client = await connect({ endpoints, credentials: root });
+async function addUsers(endpoints: readonly string[], open = connect): Promise<void> {
+  await using client = await open({ endpoints, credentials: root });
   await client.auth.addUser(root.username, root.password);
   await client.auth.addRole("root");
   await client.auth.grantRole("root", "root");
@@ -43,14 +43,13 @@ async function begun(watch: Watch): Promise<AsyncIterator<WatchEvent, void>> {
 type AuditLine = { readonly event: string; readonly user: string; readonly what: { readonly key?: string } };
 
 /** Waits for an audit line about a key, and returns all lines. A member responds before it writes the line. */
-async function auditLines(file: string, key: string): Promise<AuditLine[]> {
-  for (;;) {
+function auditLines(file: string, key: string): Promise<AuditLine[]> {
+  return until(() => {
     const text = readFileSync(file, "utf8");
     const whole = text.slice(0, text.lastIndexOf("\n") + 1).split("\n");
     const lines = whole.filter((line) => line !== "").map((line) => JSON.parse(line) as AuditLine);
-    if (lines.some(({ what }) => what.key === key)) return lines;
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+    return lines.some(({ what }) => what.key === key) && lines;
+  });
 }
 
 suite("a client that logs in by simple tokens", () => {
@@ -177,31 +176,32 @@ suite("a client that logs in by signed tokens", () => {
   });
 });
 
-test("a lease whose renewal is denied does not take the client's other leases with it", async () => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const { endpoints } = cluster;
-  await addUsers(endpoints);
-  await using admin = await connect({ endpoints, credentials: root });
-  await admin.auth.grantPermission("app", "readwrite", { prefix: "old/" });
-  await using client = await connect({ endpoints, credentials: app, onEvent: () => undefined });
-  const kept = await client.lease({ ttlSeconds: 6 });
-  const denied = await client.lease({ ttlSeconds: 6 });
-  const later = await client.lease({ ttlSeconds: 6 });
-  await client.put("old/key", "", { lease: denied.id });
-  await admin.auth.revokePermission("app", { prefix: "old/" });
-  await until(() => denied.remainingMs() < 1500);
-  assert.ok(kept.remainingMs() > 2000 && later.remainingMs() > 2000);
-});
+simulatedTest(
+  "a lease whose renewal is denied does not take the client's other leases with it",
+  async (rig) => {
+    const cluster = await rig.start();
+    const { endpoints } = cluster;
+    await addUsers(endpoints, (options) => rig.connect(options));
+    await using admin = await rig.connect({ endpoints, credentials: root });
+    await admin.auth.grantPermission("app", "readwrite", { prefix: "old/" });
+    await using client = await rig.connect({ endpoints, credentials: app, onEvent: () => undefined });
+    const kept = await client.lease({ ttlSeconds: 6 });
+    const denied = await client.lease({ ttlSeconds: 6 });
+    const later = await client.lease({ ttlSeconds: 6 });
+    await client.put("old/key", "", { lease: denied.id });
+    await admin.auth.revokePermission("app", { prefix: "old/" });
+    await rig.until(() => denied.remainingMs() < 1500);
+    assert.ok(kept.remainingMs() > 2000 && later.remainingMs() > 2000);
+  },
+);
 
-test("watches resume although they exceed the user's rate limit together", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1, args: ["--user-rate-limit=10"] });
-  await addUsers(cluster.endpoints);
-  const proxy = new Proxy(cluster.endpoints[0] ?? "");
-  await proxy.start();
-  context.after(() => proxy.stop());
-  await using client = await connect({ endpoints: [proxy.url], credentials: app });
+simulatedTest("watches resume although they exceed the user's rate limit together", async (rig) => {
+  const cluster = await rig.start(1, ["--user-rate-limit=10"]);
+  await addUsers(cluster.endpoints, (options) => rig.connect(options));
+  const proxy = await rig.proxy(cluster.url);
+  await using client = await rig.connect({ endpoints: [proxy.url], credentials: app });
   const watches: AsyncIterator<WatchEvent, void>[] = [];
-  await until(async () => {
+  await rig.until(async () => {
     await begun(client.watch({ key: "app/key" })).then(
       (events) => watches.push(events),
       () => undefined,
@@ -210,7 +210,7 @@ test("watches resume although they exceed the user's rate limit together", async
   });
   await proxy.stop();
   await proxy.start();
-  await using admin = await connect({ endpoints: cluster.endpoints, credentials: root });
+  await using admin = await rig.connect({ endpoints: cluster.endpoints, credentials: root });
   await admin.put("app/key", "value");
   assert.deepEqual(new Set(await Promise.all(watches.map(nextText))), new Set(["value"]));
 });

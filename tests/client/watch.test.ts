@@ -15,6 +15,7 @@ import {
 import { WatchCreateRequest } from "@quorate/etcd-api";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { onBothServers } from "./both-servers.ts";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 /** Events of a watch as `type key value`, until there are `count`. */
 async function take(watch: Watch, count: number): Promise<string[]> {
@@ -276,12 +277,12 @@ onBothServers("watches", {}, (start) => {
   });
 });
 
-onBothServers("watches under faults", {}, (start) => {
-  test("a watch resumes after a server crash without lost or duplicate events", async () => {
-    await using cluster = await start();
-    const [member] = cluster.machines;
+onSimulatedAndEtcd("watches under faults", {}, (both) => {
+  both("a watch resumes after a server crash without lost or duplicate events", async (rig) => {
+    const cluster = await rig.start();
+    const [member] = cluster.members;
     assert.ok(member !== undefined);
-    await using client = createClient({ endpoints: cluster.endpoints });
+    await using client = createClient(rig.withSeams({ endpoints: cluster.endpoints }));
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
     const written: string[] = [];
@@ -290,40 +291,44 @@ onBothServers("watches under faults", {}, (start) => {
       await create(client, `k/${index}`);
       written.push(`put k/${index}`);
       if (index % 20 !== 9) continue;
-      await member.stop("kill");
+      await member.kill();
       await member.serve();
     }
     assert.deepEqual(await seen, written);
   });
 
-  test("a watch fails over from a member that is down or has no leader", async () => {
-    await using cluster = await start(3);
+  both("a watch fails over from a member that is down or has no leader", async (rig) => {
+    const cluster = await rig.start(3);
     const interruptions: string[] = [];
     const onEvent = (event: ClientEvent): void => {
       if (event.type === "watch-interrupted") interruptions.push((event.error as ClientError).code);
     };
-    await using client = createClient({ endpoints: cluster.endpoints, onEvent, random: () => 0 });
+    await using client = createClient(
+      rig.withSeams({ endpoints: cluster.endpoints, onEvent, random: () => 0 }),
+    );
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
     const seen = take(watch, 2);
-    await cluster.machines[0]?.stop("kill");
+    await cluster.members[0]?.kill();
     await create(client, "k/1");
     // The other member has no quorum and reports no leader, so the watch returns to the first one after its restart.
-    await cluster.machines[2]?.stop("kill");
-    await cluster.machines[0]?.serve();
+    await cluster.members[2]?.kill();
+    await cluster.members[0]?.serve();
     await create(client, "k/2");
     assert.deepEqual(await seen, ["put k/1", "put k/2"]);
     assert.equal(interruptions[0], "unavailable");
   });
 
-  test("a watch fails over from an unresponsive member", async () => {
-    await using cluster = await start(3);
+  both("a watch fails over from an unresponsive member", async (rig) => {
+    const cluster = await rig.start(3);
     const keepalive = { keepaliveTimeMs: 300, keepaliveTimeoutMs: 300 };
-    await using client = createClient({ endpoints: cluster.endpoints, ...keepalive, random: () => 0 });
+    await using client = createClient(
+      rig.withSeams({ endpoints: cluster.endpoints, ...keepalive, random: () => 0 }),
+    );
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
-    cluster.machines[0]?.signal("SIGSTOP");
-    await using other = createClient({ endpoints: cluster.endpoints.slice(1) });
+    cluster.members[0]?.pause();
+    await using other = createClient(rig.withSeams({ endpoints: cluster.endpoints.slice(1) }));
     await create(other, "k/1");
     assert.deepEqual(await take(watch, 1), ["put k/1"]);
   });
