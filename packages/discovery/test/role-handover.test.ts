@@ -7,6 +7,7 @@ import { type AddressInfo, createConnection, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
+import type { Registry } from "@quorate/discovery";
 import {
   DeregisterRequest,
   RegisterRequest,
@@ -14,24 +15,33 @@ import {
   RegistryCheck,
   registryService,
 } from "@quorate/etcd-api";
-import { systemClock } from "@quorate/foundation/system-clock";
 import { roleKey } from "@quorate/registry";
 import { until } from "@quorate/testkit";
+import { type SimulatedRig, simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { makeConsistent, open, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
+import { startRegistry } from "@quorate/testkit/fixtures/simulated-registry";
 
 const { methods } = registryService;
 const instance = { service: "db", id: "its-own-id", address: "127.0.0.1", port: 1, ttlMs: 60_000 };
 const primary = { ...instance, role: "primary" };
 const held = /its-own-id is primary of db in another process/;
 
+const roleRevisionAt = async ({ client }: Registry) =>
+  (await client.get(roleKey("core", "db", "primary")))?.modRevision;
+
+async function startSimulated(rig: SimulatedRig) {
+  const { open: openOne } = await startRegistry(rig);
+  const other = openOne().registry;
+  return { openOne, roleRevision: () => roleRevisionAt(other) };
+}
+
 async function start(context: TestContext) {
   const members = await startMembers(1);
   await makeConsistent(members, "core");
   const urls = urlsOf(members);
-  const openOne = (endpoints = urls, clock = systemClock) =>
-    open(context, endpoints, { namespace: "core", clock });
+  const openOne = (endpoints = urls) => open(context, endpoints, { namespace: "core" });
   const other = openOne().registry;
-  const roleRevision = async () => (await other.client.get(roleKey("core", "db", "primary")))?.modRevision;
+  const roleRevision = () => roleRevisionAt(other);
   /** Registers the primary's ID through the API. */
   const request = (more: Partial<RegisterRequest>, ttlMs = instance.ttlMs) => {
     const checks = [RegistryCheck.create({ id: "ttl", kind: "ttl", ttlMs })];
@@ -60,9 +70,13 @@ async function startRelay(context: TestContext, url: string, loses: "request" | 
 }
 
 /** Resolves when the registration has been renewed for longer than its TTL. */
-async function outlastTtl(registration: { readonly expiresInMs: number }, ttlMs: number): Promise<void> {
-  const endMs = performance.now() + registration.expiresInMs + ttlMs;
-  await until(() => performance.now() + registration.expiresInMs > endMs && registration.expiresInMs > 0);
+async function outlastTtl(
+  rig: SimulatedRig,
+  registration: { readonly expiresInMs: number },
+  ttlMs: number,
+): Promise<void> {
+  const endMs = rig.clock.now() + registration.expiresInMs + ttlMs;
+  await rig.until(() => rig.clock.now() + registration.expiresInMs > endMs && registration.expiresInMs > 0);
 }
 
 describe("a successor with the ID of a role's holder", { timeout: 60_000 }, () => {
@@ -127,19 +141,21 @@ describe("a successor with the ID of a role's holder", { timeout: 60_000 }, () =
 });
 
 describe("the holder of a role", { timeout: 60_000 }, () => {
-  test("keeps it during leave() until finish has ended, and reports the wait", async (context) => {
-    const { openOne, roleRevision } = await start(context);
+  simulatedTest("keeps it during leave() until finish has ended, and reports the wait", async (rig) => {
+    const { openOne, roleRevision } = await startSimulated(rig);
     const timers: number[] = [];
-    const { registry, events } = openOne(undefined, {
-      ...systemClock,
-      setTimer: (callback, delayMs) => (timers.push(delayMs), systemClock.setTimer(callback, delayMs)),
+    const { registry, events } = openOne({
+      clock: {
+        ...rig.clock,
+        setTimer: (callback, delayMs) => (timers.push(delayMs), rig.clock.setTimer(callback, delayMs)),
+      },
     });
     const registration = await registry.register({ ...primary, ttlMs: 3000 });
     const { signal } = registration.hold();
     const finished = Promise.withResolvers<void>();
     const left = registry.leave({ drainMs: 100, finish: () => finished.promise });
     assert.equal(signal.aborted, true);
-    await until(() =>
+    await rig.until(() =>
       events.some((event) => event.type === "role-waiting" && event.waitsFor.join() === "finish"),
     );
     assert.equal(await roleRevision(), registration.fence);
@@ -153,18 +169,18 @@ describe("the holder of a role", { timeout: 60_000 }, () => {
     ["outlasts finishMs", () => new Promise(() => undefined)],
     ["throws", () => Promise.reject(new Error("the work does not stop"))],
   ] as const)
-    test(`leaves it to expire if finish ${what}`, async (context) => {
-      const { openOne, roleRevision } = await start(context);
+    simulatedTest(`leaves it to expire if finish ${what}`, async (rig) => {
+      const { openOne, roleRevision } = await startSimulated(rig);
       const { registry } = openOne();
       const { fence } = await registry.register({ ...primary, ttlMs: 3000 });
       assert.equal((await registry.leave({ drainMs: 100, finish, finishMs: 50 })).isFinished, false);
       assert.equal(await roleRevision(), fence);
-      await until(async () => (await roleRevision()) === undefined);
+      await rig.until(async () => (await roleRevision()) === undefined);
     });
 
   for (const call of ["leave", "deregister", "close"] as const)
-    test(`renews it during ${call}() until onRegistered and onLost have ended`, async (context) => {
-      const { openOne, roleRevision } = await start(context);
+    simulatedTest(`renews it during ${call}() until onRegistered and onLost have ended`, async (rig) => {
+      const { openOne, roleRevision } = await startSimulated(rig);
       const { registry } = openOne();
       const stopped = Promise.withResolvers<void>();
       const story: string[] = [];
@@ -176,7 +192,7 @@ describe("the holder of a role", { timeout: 60_000 }, () => {
         ),
       });
       const ended = call === "deregister" ? registration.deregister() : registry[call]();
-      await outlastTtl(registration, 2000);
+      await outlastTtl(rig, registration, 2000);
       assert.deepEqual([story.toSorted(), await roleRevision()], [["aborted", "onLost"], registration.fence]);
       stopped.resolve();
       await ended;
