@@ -9,7 +9,8 @@ import { after, before, test } from "node:test";
 import { type Client, ClientError, compare, connect, op } from "@quorate/client";
 import { kvService, RangeRequest } from "@quorate/etcd-api";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
-import { onBothServers } from "./both-servers.ts";
+import { onBothServers, stableLeader } from "./both-servers.ts";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 onBothServers("keys", {}, (start) => {
   let client: Client;
@@ -165,18 +166,17 @@ onBothServers("keys", {}, (start) => {
   });
 });
 
-onBothServers("keys without a quorum", { timeout: 60_000 }, (start) => {
-  test("a transaction with only comparisons needs a quorum", async (t) => {
-    await using cluster = await start(2);
-    const client = await connect({ endpoints: cluster.endpoints.slice(0, 1) });
-    t.after(() => client.destroy());
+onSimulatedAndEtcd("keys without a quorum", { timeout: 60_000 }, (both) => {
+  both("a transaction with only comparisons needs a quorum", async (rig) => {
+    const cluster = await rig.start(2, stableLeader);
+    const client = await rig.connect({ endpoints: cluster.endpoints.slice(0, 1) });
     const { revision } = await client.put("holder", "me");
     const isHeld = client.txn().if(compare.createRevision("holder").equals(revision));
     assert.deepEqual(await isHeld.commit(), { revision, succeeded: true, results: [] });
     const isFree = client.txn().if(compare.missing("holder"));
     assert.deepEqual(await isFree.commit(), { revision, succeeded: false, results: [] });
 
-    await cluster.machines[1]?.stop("kill");
+    await cluster.members[1]?.kill();
     await assert.rejects(isHeld.commit({ timeoutMs: 500 }), ClientError);
   });
 });

@@ -7,7 +7,8 @@ import { WatchCreateRequest, WatchRequest, watchService } from "@quorate/etcd-ap
 import { Subprocess } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
-import { onBothServers } from "./both-servers.ts";
+import { onBothServers, stableLeader } from "./both-servers.ts";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 onBothServers("retries", {}, (start) => {
   let cluster: ProcessTestbed;
@@ -90,12 +91,15 @@ onBothServers("retries", {}, (start) => {
   });
 });
 
-onBothServers("other calls", {}, (start) => {
-  test("cluster and maintenance calls return their results", async () => {
-    await using cluster = await start(3);
-    await using client = await connect({ endpoints: cluster.endpoints });
+onSimulatedAndEtcd("other calls", {}, (both) => {
+  both("cluster and maintenance calls return their results", async (rig) => {
+    const cluster = await rig.start(3, stableLeader);
+    await using client = await rig.connect({ endpoints: cluster.endpoints });
     const members = await client.cluster.members();
-    assert.deepEqual(members.map(({ name }) => name).toSorted(), ["m1", "m2", "m3"]);
+    assert.deepEqual(
+      members.map(({ name }) => name).toSorted(),
+      cluster.members.map(({ name }) => name),
+    );
     const { leader } = await client.maintenance.status();
     const successor = members.find(({ id }) => id !== leader);
     assert.ok(successor !== undefined);
@@ -109,10 +113,10 @@ onBothServers("other calls", {}, (start) => {
     assert.deepEqual(await client.maintenance.alarms(), []);
   });
 
-  test("the client logs in, and logs in again when its token is invalid", async () => {
-    await using cluster = await start();
+  both("the client logs in, and logs in again when its token is invalid", async (rig) => {
+    const cluster = await rig.start();
     const root = { username: "root", password: "secret" };
-    await using admin = await connect({ endpoints: cluster.endpoints, credentials: root });
+    await using admin = await rig.connect({ endpoints: cluster.endpoints, credentials: root });
     await admin.auth.addUser("root", "secret");
     await admin.auth.addRole("root");
     await admin.auth.grantRole("root", "root");
@@ -123,18 +127,18 @@ onBothServers("other calls", {}, (start) => {
     await admin.auth.enable();
     await admin.put("r/1", "one");
     const credentials = { username: "reader", password: "r" };
-    await using reader = await connect({ endpoints: cluster.endpoints, credentials });
+    await using reader = await rig.connect({ endpoints: cluster.endpoints, credentials });
     assert.equal((await reader.get("r/1"))?.text(), "one");
     await assert.rejects(reader.put("r/1", "two"), { code: "permission-denied", outcome: "refused" });
     await assert.rejects(reader.get("x"), { code: "permission-denied" });
     const wrong = { endpoints: cluster.endpoints, credentials: { username: "reader", password: "?" } };
-    await assert.rejects(connect(wrong), { code: "unauthenticated" });
-    await using nobody = await connect({ endpoints: cluster.endpoints });
+    await assert.rejects(rig.connect(wrong), { code: "unauthenticated" });
+    await using nobody = await rig.connect({ endpoints: cluster.endpoints });
     await assert.rejects(nobody.get("r/1"), { code: "unauthenticated" });
     const watch = reader.watch({ prefix: "r/" });
     await watch.started;
-    await cluster.machines[0]?.stop("kill");
-    await cluster.machines[0]?.serve();
+    await cluster.members[0]?.kill();
+    await cluster.members[0]?.serve();
     // The stopped server kept its tokens only in memory.
     await admin.put("r/1", "three", { timeoutMs: 20_000, repeatable: true });
     for await (const { keyValue } of watch.events()) {
@@ -151,8 +155,13 @@ onBothServers("other calls", {}, (start) => {
 });
 
 onBothServers("raw calls and shutdown", {}, (start) => {
+  let cluster: ProcessTestbed;
+  before(async () => {
+    cluster = await start();
+  });
+  after(() => cluster.stop());
+
   test("a bidirectional stream yields every response", async () => {
-    await using cluster = await start();
     await using client = await connect({ endpoints: cluster.endpoints });
     const { endpoint, stream } = await client.rpcDuplex(watchService.methods.watch);
     assert.equal(endpoint, cluster.endpoints[0]);
@@ -172,7 +181,6 @@ onBothServers("raw calls and shutdown", {}, (start) => {
   });
 
   test("a closed client does not keep the process alive", async () => {
-    await using cluster = await start();
     const program = `
       import { connect } from ${JSON.stringify(new URL("../../packages/client/src/index.ts", import.meta.url).href)};
       const client = await connect({ endpoints: ${JSON.stringify([...cluster.endpoints, "http://127.0.0.1:1"])} });
