@@ -24,11 +24,11 @@ function stepsOf(page: string, checkout = root): { readonly kind: string; readon
   }));
 }
 
-/** Matches the line that the page shows, with any process ID, token and column widths. The tutorial of 0.6.0 shows no token. */
+/** Matches the line that the page shows, with any process ID, token and column widths. */
 function patternOf(shown: string): RegExp {
   const words = shown.split(/ +/).map((word) => (word === "PID" ? "(\\d+)" : word.replaceAll(".", "\\.")));
   return new RegExp(
-    `^${words.join(" +").replace(/\/dashboard(#token=TOKEN)?$/, "/dashboard#token=\\w+")}$`,
+    `^${words.join(" +").replace(/\/dashboard#token=TOKEN$/, "/dashboard#token=\\w+")}$`,
     "m",
   );
 }
@@ -87,15 +87,12 @@ export async function followTutorial(
     terminals.delete(ended);
   };
   /** Waits until a terminal prints the output that the page shows next. Fails at once if one prints `deadEnd`. */
-  const appears = async (deadEnd: RegExp | null = null): Promise<{ terminal: Subprocess; pid: string }> => {
+  const appears = async (): Promise<{ terminal: Subprocess; pid: string }> => {
     const pattern = patternOf(next("text"));
     const printer = () =>
       [...terminals.keys()].find(({ pid, output }) => pid !== null && pattern.test(output));
     await until(
-      () => {
-        for (const { output } of terminals.keys()) assert.ok(!deadEnd?.test(output), output);
-        return printer() !== undefined;
-      },
+      () => printer() !== undefined,
       () => [pattern, ...Array.from(terminals.keys(), ({ output }) => output)].join("\n"),
     );
     const terminal = printer() ?? assert.fail();
@@ -106,16 +103,11 @@ export async function followTutorial(
   };
   const nameOf = (terminal: Subprocess): string => `app-${terminals.get(terminal)?.split(" ").at(-1)}`;
 
-  // The tutorial of 0.6.0 has no secret.
-  if (steps[0]?.text.includes("secret")) await shell(next("sh"));
+  await shell(next("sh", /secret/));
   for (const command of next("sh").split("\n")) open(command);
-  // The tutorial of 0.6.0 has no such step.
-  const isOrdered = steps[0]?.kind === "sh";
-  if (isOrdered) {
-    await Promise.all([...terminals.keys()].map((terminal) => terminal.line(/quorate init/)));
-    await shell(next("sh", /^npx quorate init$/));
-  }
-  const leader = await appears(isOrdered ? null : /reason=awaits-init|secret is missing/);
+  await Promise.all([...terminals.keys()].map((terminal) => terminal.line(/quorate init/)));
+  await shell(next("sh", /^npx quorate init$/));
+  const leader = await appears();
   await appears();
 
   await shell(next("sh").replace("PID", leader.pid));

@@ -1,6 +1,6 @@
 /**
  * The snippets and examples of 0.7.0's manual compile and run with the packed package of this checkout. The tests are part of
- * tests/packaging/package.test.ts, because two builds cannot run at once, and because the tutorial has fixed ports.
+ * tests/packaging/manuals.test.ts, because the tutorial has fixed ports.
  */
 
 import assert from "node:assert/strict";
