@@ -4,6 +4,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { confchangeCommands, startConfchange } from "./confchange-script.ts";
+import { hasHeldVotes, runWithHeldVotes } from "./held-votes.ts";
 import { interactionCommands, startInteraction } from "./interaction.ts";
 import { quorumCommands, startQuorum } from "./quorum-script.ts";
 import { type Directive, parseScript, rewriteScript, type Script } from "./script.ts";
@@ -49,7 +50,9 @@ export type RunOptions = {
 export function runFile(path: string, kind: ScriptKind, options: RunOptions = {}): ScriptReport {
   const text = readFileSync(path, "utf8");
   const script = parseScript(text);
-  const directives = runScript(script, kind);
+  const directives = hasHeldVotes(path)
+    ? runWithHeldVotes(script.directives, (adapted) => runScript({ ...script, directives: adapted }, kind))
+    : runScript(script, kind);
   let rewritten = false;
   if (options.update === true) {
     const outputs = directives.map(({ actual, fault }) => (fault === null ? actual : null));

@@ -164,7 +164,7 @@ export class Raft implements AckedIndexes, CoreView {
 
   /** Messages that may be sent at once. */
   private messages: Message[] = [];
-  /** Messages that acknowledge something, and wait until it is durable. */
+  /** Acknowledgements and vote requests, which wait until what they claim is durable. */
   private messagesAfterAppend: Message[] = [];
   private readStates: ReadState[] = [];
 
@@ -764,14 +764,18 @@ export class Raft implements AckedIndexes, CoreView {
         continue;
       }
       this.emit?.({ kind: "vote-requested", type: request, to: id, atTerm, lastIndex, lastTerm });
-      this.send(request, id, {
+      const fields = {
         term: atTerm,
         index: lastIndex,
         logTerm: lastTerm,
         commit: applied,
         rejectHint: typeof appliedTerm === "number" ? appliedTerm : 0,
         context: kind === "transfer" ? transferContext : 0,
-      });
+      };
+      // A grant names only the term. If a crash could take back the term or the log of this request, the next process could campaign for
+      // the same term with a shorter log, and count that grant. A pre-vote decides nothing.
+      if (isPreVote) this.send(request, id, fields);
+      else this.sendAfterAppend(request, id, fields);
     }
   }
 
@@ -855,6 +859,8 @@ export class Raft implements AckedIndexes, CoreView {
       granted,
       refusal: message.refusal,
     });
+    // The requests leave only now, so a slow disk does not use up the time in which the voters must respond.
+    if (message.from === this.id && !isPreVote) this.electionElapsed = 0;
     // A member's first vote counts; duplicates are ignored.
     if (!this.votes.has(message.from)) this.votes.set(message.from, granted);
     this.emitTally(message.type);
@@ -1549,7 +1555,8 @@ export class Raft implements AckedIndexes, CoreView {
 
   private answerRead(read: ReadRequester, index: number): void {
     if (read.from === this.id) {
-      this.readStates.push({ index, requestId: read.requestId });
+      // A request that an earlier process of this member had forwarded can come back to it.
+      if (read.nonce === this.readNonce) this.readStates.push({ index, requestId: read.requestId });
       return;
     }
     const message = draftMessage(MessageType.MsgReadIndexResp, read.from, this.id, this.currentTerm);
@@ -1657,7 +1664,7 @@ export class Raft implements AckedIndexes, CoreView {
   }
 
   /**
-   * Queues a reply that acknowledges something. Even a rejection waits: it may rest on a term or vote that is not
+   * Queues a message that claims a term, a vote or a log. Even a rejection waits: it may rest on a term or vote that is not
    * durable yet. A reply to oneself is stepped when the write is done.
    */
   private sendAfterAppend(type: Type, to: NodeId, fields: MessageFields): void {

@@ -20,7 +20,7 @@ import { emptyHardState, type HardState, type SoftState } from "./state.ts";
  * **Asynchronous storage writes.** Everything is in `messages`: a `MsgStorageAppend` to the append thread (hard state
  * in term, vote and commit; entries; snapshot) and a `MsgStorageApply` to the apply thread. Each thread works in
  * order and loses nothing; when the work is durable (applied), each of the message's `responses` is delivered, to
- * this member by `step()` or to a peer. There is no `advance()`. The other fields repeat the contents for logs.
+ * this member by `step()` or to a peer. They include vote requests. There is no `advance()`. The other fields repeat the contents for logs.
  *
  * The lists belong to the receiver of the Ready, entries and messages are immutable.
  */

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Message, Role } from "../src/index.ts";
+import { type Message, MessageType, Role } from "../src/index.ts";
 import { Member, makeDisk, text } from "./member.ts";
 
 const settings = { asyncStorageWrites: true, preVote: false, checkQuorum: false };
@@ -19,14 +19,12 @@ function threeMembers(): readonly [Member, Member, Member] {
   return [make(1), make(2), make(3)];
 }
 
-/** 1 campaigns with a disk that takes its time; 2 and 3 grant their votes. */
+/** 1 campaigns with a disk that takes its time. 2 and 3 grant requests that its former process, of release 0.7.0, had sent before its write. */
 function campaignOnSlowDisk([slow, ...others]: readonly [Member, Member, Member]): void {
   slow.node.campaign();
-  const requests = slow.process();
-  for (const other of others) {
-    give(requests, other);
-    give(other.drain(), slow);
-  }
+  slow.process();
+  for (const other of others)
+    give(other.receive(MessageType.MsgVote, { from: 1, term: 2, index: 1, logTerm: 1 }), slow);
 }
 
 test("a candidate becomes leader only once its own vote is durable, even with all other votes", () => {
