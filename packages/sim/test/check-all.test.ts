@@ -10,7 +10,7 @@ import type { Seen } from "../src/observe/observation.ts";
 import { bytes, change, entry, hard, Stage, snapshot, voters } from "./check-stage.ts";
 
 const book =
-  "S1 S2 S3 S4 S5 S6 S7 S8 S9 S10 S11 S12 S13 S14 S15 S16 C1 C2 C3 C4 N1 N2 N3 T1 T2 R1 R2 R3 K1 K2 K3 M1 M2 M3 M4 W1 W2 W3 W4 W5 W6 W7 W8 L1 L2 L3 A1 A2 U1 V1 V2 V3 V4 V5 V6 G1 G2 G3 G4 G5 G6 G7 G8 G9 G10 G11 G12 G13 G14 G15 G16 G17 G18 G19 G20";
+  "S1 S2 S3 S4 S5 S6 S7 S8 S9 S10 S11 S12 S13 S14 S15 S16 S17 C1 C2 C3 C4 N1 N2 N3 T1 T2 R1 R2 R3 K1 K2 K3 M1 M2 M3 M4 W1 W2 W3 W4 W5 W6 W7 W8 L1 L2 L3 A1 A2 U1 V1 V2 V3 V4 V5 V6 G1 G2 G3 G4 G5 G6 G7 G8 G9 G10 G11 G12 G13 G14 G15 G16 G17 G18 G19 G20";
 
 test("every checker is registered once, with an ID and a title", () => {
   assert.equal(allCheckers.map((make) => make().id).join(" "), book);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MessageType, Role, VoteRefusal } from "@quorate/raft";
 import { makeS7, makeS9 } from "../src/invariants/durability.ts";
-import { makeS1, makeS4, makeS8, makeS14, makeS15 } from "../src/invariants/elections.ts";
+import { makeS1, makeS4, makeS8, makeS14, makeS15, makeS17 } from "../src/invariants/elections.ts";
 import { entry, hard, replicated, Stage, snapshot, voters } from "./check-stage.ts";
 
 describe("S1 election safety", () => {
@@ -170,6 +170,15 @@ describe("S9 persist before send", () => {
       "1 acknowledged 1 while its log on disk ends at 0",
     );
   });
+  test("reports a vote request whose term is not on disk, but no such pre-vote request", () => {
+    const stage = new Stage(makeS9);
+    stage.write(1, hard(4));
+    assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 5 }), null);
+    assert.equal(
+      stage.send(1, 2, MessageType.MsgVote, { term: 5 }),
+      "1 sent a message of type 5 in term 5 with term 4 on disk",
+    );
+  });
   test("reports a leader whose own vote is not on disk", () => {
     const stage = new Stage(makeS9);
     stage.write(1, hard(4));
@@ -265,5 +274,40 @@ describe("S15 elected by a majority", () => {
     stage.send(2, 1, MsgVoteResp, { term: 5 });
     stage.send(4, 1, MsgVoteResp, { term: 5 });
     assert.equal(stage.role(1, 5, Role.leader), null);
+  });
+});
+
+describe("S17 votes are for the candidate's log", () => {
+  const { MsgVote, MsgVoteResp, MsgPreVoteResp } = MessageType;
+  const refusal = VoteRefusal.none;
+  const grant = (stage: Stage, candidateLastIndex: number): unknown =>
+    stage.raft(2, 5, {
+      ...{ kind: "vote-granted", type: MsgVote, candidate: 1, candidateTerm: 5, candidateLastIndex },
+      ...{ candidateLastTerm: 4, vote: 0, refusal, leaseTicks: 0, lastIndex: 1, lastTerm: 4 },
+    });
+  const count = (stage: Stage, type: MessageType = MsgVoteResp): string | null =>
+    stage.raft(1, 5, { kind: "vote-received", type, from: 2, granted: true, refusal });
+  /** Member 2 has voted for the two entries of member 1. */
+  const voted = (): Stage => {
+    const stage = new Stage(makeS17);
+    stage.append(1, entry(1, 4), entry(2, 4));
+    grant(stage, 2);
+    return stage;
+  };
+  test("reports a vote for an entry that a crash has taken", () => {
+    const stage = voted();
+    stage.restart(1, hard(4), [entry(1, 4)]);
+    assert.equal(
+      count(stage),
+      "1 counts the vote of 2 in term 5, which was granted for entry 2 of term 4; its log (ending at 1) lacks that entry",
+    );
+  });
+  test("accepts a vote for the present log, a pre-vote, and a vote that was granted again for the shorter log", () => {
+    const stage = voted();
+    assert.equal(count(stage), null);
+    stage.restart(1, hard(4), [entry(1, 4)]);
+    assert.equal(count(stage, MsgPreVoteResp), null);
+    grant(stage, 1);
+    assert.equal(count(stage), null);
   });
 });

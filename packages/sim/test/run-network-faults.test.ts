@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LaneName } from "@quorate/transport";
+import { runPlan } from "../src/campaign/campaign.ts";
 import { storeSubject } from "../src/clients/store-subject.ts";
 import { beginNetworkFault } from "../src/faults/network-faults.ts";
+import type { Checker } from "../src/invariants/checker.ts";
 import type { Fault, FaultKind, Selector } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
 import { readFault } from "../src/scenario/fault-schema.ts";
@@ -78,4 +80,41 @@ test("scenario files accept a direction and a target for every link fault", () =
     }
     assert.throws(() => readFault({ ...written, direction: "up" }, 0), /direction/);
   }
+});
+
+test("a reordered message reaches its receiver's next process, and one that is only delayed does not", async () => {
+  const receivedAfterRestart = async (late: FaultKind): Promise<number> => {
+    const faults: Fault[] = [
+      { ...fault(late), atMs: 1000, durationMs: 100 },
+      {
+        ...fault({ kind: "network-loss", percent: 100, direction: "to" }),
+        id: "f2",
+        atMs: 1100,
+        durationMs: 2000,
+      },
+      {
+        ...fault({ kind: "pod-kill", losesPower: false, keepsUnsyncedPercent: 0 }),
+        id: "f3",
+        atMs: 1200,
+        durationMs: 50,
+      },
+    ];
+    let [restarted, count] = [0, 0];
+    const see: Checker["see"] = (observation) => {
+      const { kind, node, atUs } = observation;
+      if (kind === "life" && observation.what === "killed") restarted ||= node;
+      if (kind === "received" && node === restarted && atUs < 3_000_000) count++;
+      return null;
+    };
+    const plan = swarmPlan(1, { members: 3, hasFaults: false, safetyMs: 3200 });
+    await runPlan({ ...plan, faults }, { checkers: [() => ({ id: "X1", title: "late messages", see })] });
+    return count;
+  };
+  assert.ok(
+    (await receivedAfterRestart({ kind: "network-reorder", percent: 100, byMs: 1000, direction: "to" })) > 0,
+  );
+  assert.equal(
+    await receivedAfterRestart({ kind: "network-delay", latencyMs: 1000, jitterMs: 0, direction: "to" }),
+    0,
+  );
 });

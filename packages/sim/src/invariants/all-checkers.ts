@@ -5,7 +5,7 @@
 import type { MakeChecker } from "./checker.ts";
 import { makeK1, makeK1OfCalls } from "./commands.ts";
 import { makeS7, makeS9, makeS10, makeS11, makeS12 } from "./durability.ts";
-import { makeS1, makeS4, makeS8, makeS14, makeS15 } from "./elections.ts";
+import { makeS1, makeS4, makeS8, makeS14, makeS15, makeS17 } from "./elections.ts";
 import { makeK2, makeL1, makeL2, makeL3 } from "./leases.ts";
 import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "./liveness.ts";
 import { makeU1 } from "./maintenance.ts";
@@ -24,7 +24,7 @@ import { makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8 } from "
 
 const raftCheckers: readonly MakeChecker[] = [
   ...[makeS1, makeS2, makeS3, makeS4, makeS5, makeS6, makeS7],
-  ...[makeS8, makeS9, makeS10, makeS11, makeS12, makeS13, makeS14, makeS15, makeS16],
+  ...[makeS8, makeS9, makeS10, makeS11, makeS12, makeS13, makeS14, makeS15, makeS16, makeS17],
   ...[makeC1, makeC2, makeC3, makeC4],
   ...[makeN1, makeN2, makeN3],
   ...[makeT1, makeT2],

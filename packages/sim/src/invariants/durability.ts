@@ -407,10 +407,14 @@ const sentByLeaders: readonly MessageType[] = [
 ];
 
 /**
- * Responses that depend on the sender's term. Heartbeat responses do not: the member was in that term at that moment even
+ * Responses and requests that depend on the sender's term. Heartbeat responses do not: the member was in that term at that moment even
  * if it forgets it. (With lease reads they still wait for the write, which R3 checks.)
  */
-const restingOnTerm: readonly MessageType[] = [MessageType.MsgAppResp, MessageType.MsgVoteResp];
+const restingOnTerm: readonly MessageType[] = [
+  MessageType.MsgAppResp,
+  MessageType.MsgVote,
+  MessageType.MsgVoteResp,
+];
 
 /** Types of the messages that may promise a term. */
 const promisingTypes: readonly MessageType[] = [

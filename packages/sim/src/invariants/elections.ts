@@ -1,5 +1,5 @@
 /**
- * Leader election: which member may be the leader, and in which term (S1, S4, S8, S14, S15).
+ * Leader election: which member may be the leader, and in which term (S1, S4, S8, S14, S15, S17).
  */
 
 import { type HardState, MessageType, type NodeId, Role } from "@quorate/raft";
@@ -213,6 +213,42 @@ export function makeS15(): Checker {
       return missing === null
         ? null
         : `${node} is leader of term ${term} with the votes of only ${missing.counted.join(", ") || "none"} of voters ${missing.half.join(", ")}`;
+    },
+  };
+}
+
+/**
+ * S17: a vote that a candidate counts was granted for a log that the candidate still has (Raft §5.4.1). The voter has compared its own
+ * log with no other.
+ *
+ * S4 needs a committed entry among those that are gone, and a won election; this check needs neither.
+ */
+export function makeS17(): Checker {
+  /** The last entries of the logs that a voter has accepted, by voter and term. */
+  const accepted = new Map<string, readonly { readonly index: number; readonly term: number }[]>();
+  return {
+    id: "S17",
+    title: "votes are for the candidate's log",
+    kinds: ["raft"],
+    events: ["vote-granted", "vote-received"],
+    see(observation, ghost) {
+      if (observation.kind !== "raft") return null;
+      const { event, node } = observation;
+      if (event.kind === "vote-granted" && event.type === MessageType.MsgVote) {
+        const key = `${node} ${event.candidateTerm}`;
+        const end = { index: event.candidateLastIndex, term: event.candidateLastTerm };
+        accepted.set(key, [...(accepted.get(key) ?? []), end]);
+      }
+      if (event.kind !== "vote-received" || event.type !== MessageType.MsgVoteResp || !event.granted)
+        return null;
+      const ends = accepted.get(`${event.from} ${event.term}`) ?? [];
+      const log = ghost.nodes.get(node)?.log;
+      const [end] = ends;
+      return end === undefined ||
+        log === undefined ||
+        ends.some(({ index, term }) => index <= log.base || log.term(index) === term)
+        ? null
+        : `${node} counts the vote of ${event.from} in term ${event.term}, which was granted for entry ${end.index} of term ${end.term}; its log (ending at ${log.lastIndex}) lacks that entry`;
     },
   };
 }

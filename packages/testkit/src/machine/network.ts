@@ -46,6 +46,8 @@ export class SimNetwork {
   /** How much longer snapshots take than anything else. */
   snapshotDelayUs = 0;
   private isDoubling = false;
+  /** The messages that a reordering fault holds back. They belong to no connection, so they can reach a later process. */
+  private readonly strays = new Set<Envelope>();
   /** The number of envelopes sent. */
   sent = 0;
   /** Observes each envelope that is sent, with its arrival time, or null if it is lost. */
@@ -108,6 +110,7 @@ export class SimNetwork {
   /** A process died: what was on its connections is lost, and its peers see that. */
   dropConnections(node: NodeId): void {
     for (const envelope of this.memory.inFlight()) {
+      if (this.strays.has(envelope)) continue;
       if (envelope.to === node || (envelope.from === node && envelope.kind !== "message"))
         this.memory.drop(envelope);
     }
@@ -127,6 +130,7 @@ export class SimNetwork {
     const isLost = flight === null;
     const sizeUs = kind === "snapshot" ? this.snapshotDelayUs : 0;
     const arrivesAtUs = (flight?.arrivesAtUs ?? this.time.nowUs + 1) + sizeUs;
+    if (flight?.isOvertaken === true) this.strays.add(envelope);
     this.onFlight?.(envelope, isLost ? null : arrivesAtUs);
     this.time.after(arrivesAtUs - this.time.nowUs, Priority.arrival, () => this.land(envelope, way, isLost));
     if (flight?.doubles === true && !this.isDoubling)
@@ -143,6 +147,7 @@ export class SimNetwork {
 
   private land(envelope: Envelope, way: LinkDirection, isLost: boolean): void {
     const { from, to } = envelope;
+    this.strays.delete(envelope);
     if (!this.memory.isInFlight(envelope)) return;
     if (isLost || way.isCut || this.options.loses?.(envelope)) {
       this.memory.drop(envelope, { report: false });
@@ -195,8 +200,8 @@ export const noLinkFault: LinkFault = {
   bytesPerSecond: 0,
 };
 
-/** When an envelope arrives, and whether it is duplicated. */
-type Flight = { readonly arrivesAtUs: number; readonly doubles: boolean };
+/** When an envelope arrives, whether it is duplicated, and whether later ones may pass it. */
+type Flight = { readonly arrivesAtUs: number; readonly doubles: boolean; readonly isOvertaken: boolean };
 
 /** One direction of a link, with its latency and current faults. */
 class LinkDirection {
@@ -279,7 +284,7 @@ class LinkDirection {
     }
     const inOrderUs = Math.max(startsAtUs + delayUs, this.lastArrivalUs[lane] as number);
     if (overtaken === 0) this.lastArrivalUs[lane] = inOrderUs;
-    return { arrivesAtUs: inOrderUs + overtaken, doubles };
+    return { arrivesAtUs: inOrderUs + overtaken, doubles, isOvertaken: overtaken > 0 };
   }
 }
 

@@ -11,7 +11,13 @@ import {
   tornBatches,
   untimelyPowerLoss,
 } from "./disk-flavours.ts";
-import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from "./election-flavours.ts";
+import {
+  deafFollowers,
+  lateAnswers,
+  lateForRestarted,
+  reinstatedLeader,
+  scatteredBirths,
+} from "./election-flavours.ts";
 import type { Flavour } from "./flavour.ts";
 import {
   doubledVotes,
@@ -71,6 +77,7 @@ export const storeFlavours: readonly Flavour[] = [
   farApart,
   lameDisks,
   interruptedRecoveries,
+  lateForRestarted,
 ];
 
 /** Those that are drawn. */

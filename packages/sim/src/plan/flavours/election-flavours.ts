@@ -62,6 +62,56 @@ export const lateAnswers: Flavour = {
 };
 
 /**
+ * A member with a stalled disk is the only one that reaches the others, and then loses its power. For some seconds, its next process
+ * receives only what was sent to the former one.
+ */
+export const lateForRestarted: Flavour = {
+  name: "late-for-restarted",
+  lengthMs: [6000, 10_000],
+  direct: (plan, random) => {
+    const members = random.pick([3, 5, 5, 5]);
+    const names = Array.from({ length: members }, (_, place) => memberName(place));
+    const faults: Timed[] = [];
+    for (let atMs = 1000; atMs + 4500 < plan.safetyMs; atMs += 4500) {
+      const [name = "", ...others] = random.sample(names, members);
+      const selector = { mode: "x-names", value: [name] } as const;
+      const links = others.flatMap((from) => others.flatMap((to) => (from === to ? [] : `${from}>${to}`)));
+      const [stallMs, byMs] = [random.between(600, 900), random.between(3000, 3400)];
+      const late = { atMs: atMs + 50, durationMs: stallMs - 50, selector, direction: "to" } as const;
+      const crash = { atMs: atMs + stallMs - 1, selector };
+      faults.push(
+        { atMs, durationMs: stallMs, selector, kind: "x-io-stall" },
+        {
+          atMs,
+          durationMs: 30,
+          selector: { mode: "x-role", value: "leader" },
+          kind: "x-write-load",
+          perSecond: 300,
+        },
+        { atMs, durationMs: stallMs, selector: { mode: "all" }, kind: "x-link-cut", links },
+        { ...late, kind: "network-duplicate", percent: 100 },
+        { ...late, kind: "network-reorder", percent: 50, byMs },
+        { ...crash, durationMs: byMs, kind: "network-loss", direction: "to", percent: 100 },
+        {
+          ...crash,
+          durationMs: random.between(10, 100),
+          kind: "pod-kill",
+          losesPower: true,
+          keepsUnsyncedPercent: 0,
+        },
+      );
+    }
+    return {
+      ...plan,
+      ...nearby,
+      members,
+      workload: withCalls(plan, 10, plainCalls),
+      faults: inOrder(faults),
+    };
+  },
+};
+
+/**
  * A leader that is deposed and elected again before all acknowledgements of its first term have come: what they acknowledge
  * was replaced meanwhile. It and one follower are ahead of the others when a majority cannot hear it any more.
  */
