@@ -7,6 +7,7 @@ import { Command, InvalidArgumentError } from "commander";
 import { wholeNumber } from "../../packages/cli/src/sim/register-sim.ts";
 import { describeTrial, loadDefaultTask, MutantCampaigns, replayArguments } from "./campaigns.ts";
 import { CoveringTests } from "./covering-tests.ts";
+import { exploreMutant } from "./explore-mutant.ts";
 import { tryGenerated } from "./generated.ts";
 import { loadMutants, type Mutant, mutantFlag } from "./mutant.ts";
 import recorded from "./score.json" with { type: "json" };
@@ -18,6 +19,7 @@ type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrink
     dir?: string;
     shrink?: string;
     tests?: true;
+    explore?: true;
     generate?: number;
   };
 
@@ -33,6 +35,7 @@ const command = new Command("npm run mutants --")
   .option("--shrink <dir>", "shrink each failing run to a scenario file, and check that file")
   .option("--shrink-runs <n>", "maximum number of runs to shrink a failure", wholeNumber, 400)
   .option("--tests", "run the tests that cover the mutated code instead of the simulator")
+  .option("--explore", "run the quick searches of the Raft core on its mutants instead of the simulator")
   .option("--test-seconds <s>", "CPU time of the tests for each mutant", positive, 120)
   .option("--generate <n>", "generate mutants, and run the tests and the simulator on them", wholeNumber)
   .option(
@@ -76,15 +79,23 @@ async function isKilledByTests(mutant: Mutant): Promise<boolean> {
   return killedBy !== null;
 }
 
+async function isKilledBySearch(mutant: Mutant): Promise<boolean> {
+  const script = await exploreMutant(mutant, [], options.seconds);
+  print(`${String(mutant.id).padStart(4)} ${mutant.title}\n     ${script?.split("\n")[0] ?? "SURVIVED"}`);
+  return script !== null;
+}
+
 async function score(): Promise<void> {
-  const all = loadMutants(options.dir);
+  const all = loadMutants(options.dir).filter(
+    ({ file }) => !options.explore || file.startsWith("packages/raft/"),
+  );
   const find = (text: string): Mutant =>
     all.find(({ id }) => id === Number(text)) ??
     command.error(`--only: there is no mutant "${text}"; use the number in its file's name`);
   const mutants = options.only?.split(",").map(find) ?? all;
   // Report an outdated mutant now, not an hour into the measurement.
   for (const mutant of mutants) mutantFlag(mutant);
-  const isKilled = options.tests ? isKilledByTests : isKilledBySimulator;
+  const isKilled = options.explore ? isKilledBySearch : options.tests ? isKilledByTests : isKilledBySimulator;
   const queue = mutants.values();
   const killed: Mutant[] = [];
   const work = async (): Promise<void> => {
@@ -94,6 +105,8 @@ async function score(): Promise<void> {
   const percent = Math.floor((100 * killed.length) / Math.max(1, mutants.length));
   print(`killed ${killed.length} of ${mutants.length} (${percent} %)`);
   for (const mutant of mutants) if (!killed.includes(mutant)) print(`survived: ${mutant.id} ${mutant.title}`);
+  // The recorded score is the simulator's, which also checks time and progress.
+  if (options.explore) return;
   // A selection of the mutants must reach the recorded share. Added mutants do not raise the number.
   const killedMin = Math.min(recorded.killed, Math.ceil((recorded.killed * mutants.length) / recorded.of));
   print(`the recorded score is ${recorded.killed} of ${recorded.of}, so this run must kill ${killedMin}`);
