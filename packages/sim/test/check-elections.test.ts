@@ -86,11 +86,11 @@ describe("S7 monotonic positions", () => {
       "1 compacted its log up to 4, but has applied only 3",
     );
   });
-  test("accepts a lost campaign term and lower commit and applied indexes after a restart", () => {
+  test("accepts a lost pre-vote term and lower commit and applied indexes after a restart", () => {
     const stage = new Stage(makeS7);
     stage.view(1, { term: 6, commit: 4, applied: 4, lastIndex: 6 });
     tick(stage);
-    stage.send(1, 2, MessageType.MsgVote, { term: 7 });
+    stage.send(1, 2, MessageType.MsgPreVote, { term: 7 });
     stage.send(1, 2, MessageType.MsgPreVoteResp, { term: 9 });
     assert.equal(stage.restart(1, hard(6), [entry(1, 1)]), null);
     stage.view(1, { term: 6, commit: 2, applied: 1, lastIndex: 6 });
@@ -203,10 +203,10 @@ describe("S9 persist before send", () => {
       "1 acknowledged 2 to 2, leader of term 3, whose log differs up to that index",
     );
   });
-  test("accepts vote requests, append rejections, and state overwritten by a later term", () => {
+  test("accepts pre-vote requests, append rejections, and state overwritten by a later term", () => {
     const stage = new Stage(makeS9);
     stage.store(1, hard(5, 3), entry(1, 5));
-    assert.equal(stage.send(1, 2, MessageType.MsgVote, { term: 6 }), null);
+    assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 6 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgHeartbeatResp, { term: 6 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgAppResp, { term: 5, index: 9, reject: true }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgAppResp, { term: 4, index: 3 }), null);
