@@ -36,8 +36,8 @@ export const drillVariables = {
 
 /** The wall time of a file that has no record yet. */
 const unknownSeconds = 5;
-/** Top-level hooks and changes to the environment would affect the other files of a process. */
-const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
+/** Top-level hooks and changes to the environment would affect the other files of a process, and those would affect its heap. */
+const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = |\bgetHeapStatistics\(/m;
 
 const read = (file: string): string => readFileSync(resolve(root, file), "utf8");
 
