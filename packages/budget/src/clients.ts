@@ -61,7 +61,11 @@ export class ClientTable {
   /** Counts a new call, and returns its connection's record. */
   enter(peer: string, nowMs: number): ClientUsage {
     if (nowMs - this.periodBeganMs >= periodMs) this.beginPeriod(nowMs);
-    const client = this.clients.getOrInsertComputed(peer, () => new ClientUsage(peer));
+    let client = this.clients.get(peer);
+    if (client === undefined) {
+      client = new ClientUsage(peer);
+      this.clients.set(peer, client);
+    }
     client.openCalls++;
     return client;
   }

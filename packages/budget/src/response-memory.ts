@@ -177,11 +177,10 @@ export class ResponseMemory {
   nextStep(holder: ResponseHolder, hasBegun: boolean): Promise<void> {
     if (hasBegun || holder.builtBytes > 0) this.incomplete.add(holder);
     if (holder.builtBytes === 0) holder.rowMemory?.forget();
-    const calls = this.waiting.getOrInsertComputed(
-      holder.client,
-      () => new Map<ResponseHolder, PromiseWithResolvers<void>>(),
-    );
-    const step = calls.getOrInsertComputed(holder, () => Promise.withResolvers<void>());
+    const calls = this.waiting.get(holder.client) ?? new Map<ResponseHolder, PromiseWithResolvers<void>>();
+    this.waiting.set(holder.client, calls);
+    const step = calls.get(holder) ?? Promise.withResolvers<void>();
+    calls.set(holder, step);
     this.schedule();
     return step.promise;
   }

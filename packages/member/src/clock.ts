@@ -15,7 +15,8 @@ const queues = new WeakMap<MemberClock, (() => void)[]>();
  * function resumes. However many such tasks there are, one iteration runs one step.
  */
 export function nextIteration(clock: MemberClock): Promise<void> {
-  const queue = queues.getOrInsertComputed(clock, () => []);
+  const queue = queues.get(clock) ?? [];
+  queues.set(clock, queue);
   const next = (): void => {
     queue.shift()?.();
     if (queue.length > 0) clock.defer(next);

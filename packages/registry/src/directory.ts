@@ -245,7 +245,12 @@ export class Directory {
   }
 
   private spaceOf(namespace: string): Space {
-    return this.spaces.getOrInsertComputed(namespace, () => new Space());
+    let space = this.spaces.get(namespace);
+    if (space === undefined) {
+      space = new Space();
+      this.spaces.set(namespace, space);
+    }
+    return space;
   }
 }
 

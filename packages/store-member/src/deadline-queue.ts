@@ -88,7 +88,8 @@ export class DeadlineQueue {
   }
 
   private push(place: Place, tier = Math.floor(Math.log2(this.ttlOf(place.id)))): void {
-    const heap = this.heaps.getOrInsertComputed(tier, () => []);
+    const heap = this.heaps.get(tier) ?? [];
+    this.heaps.set(tier, heap);
     let at = heap.length;
     heap.push(place);
     while (at > 0) {

@@ -99,8 +99,9 @@ export class LeaseCalls {
     { id, key, createRevision }: HeldKey,
     revoke: () => Promise<Outcome>,
   ): Promise<Result<{ readonly wasGone: boolean }>> {
-    const release = this.releases.getOrInsertComputed(id, () => ({ calls: 0, hadKeys: false }));
+    const release = this.releases.get(id) ?? { calls: 0, hadKeys: false };
     release.calls++;
+    this.releases.set(id, release);
     try {
       const outcome = await revoke();
       if (!outcome.ok) return outcome;

@@ -160,7 +160,8 @@ export class LongReads {
     work: () => Promise<Value>,
   ): Promise<Value> {
     const { client } = account;
-    const pool = this.clients.getOrInsertComputed(client, () => ({ running: 0, waiting: new Set() }));
+    const pool = this.clients.get(client) ?? { running: 0, waiting: new Set() };
+    this.clients.set(client, pool);
     if (pool.running === 0) pool.running++;
     else
       await this.queue(pool, options, () => {
@@ -236,7 +237,9 @@ export class LongReads {
   }
 
   private poolOf(kind: LongReadKind): Pool {
-    return this.pools.getOrInsertComputed(kind, () => ({ running: 0, waiting: new Set() }));
+    const pool = this.pools.get(kind) ?? { running: 0, waiting: new Set() };
+    this.pools.set(kind, pool);
+    return pool;
   }
 
   private take(kind: LongReadKind): boolean {

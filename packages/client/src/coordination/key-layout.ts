@@ -106,7 +106,9 @@ const demands = new WeakMap<QueueEntry, Demand>();
 
 /** A key that another program has written counts as one permit. */
 export function readRequest(entry: QueueEntry): Demand {
-  return demands.getOrInsertComputed(entry, () => parseRequest(entry));
+  let demand = demands.get(entry);
+  if (demand === undefined) demands.set(entry, (demand = parseRequest(entry)));
+  return demand;
 }
 
 function parseRequest(entry: QueueEntry): Demand {

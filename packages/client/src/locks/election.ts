@@ -53,7 +53,7 @@ export async function campaign(
   const { position, queueKey, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
   onAbort(position.signal, () => {
     if (queueKey.isOutdated)
-      outdatedKeys.getOrInsertComputed(deps, () => new Map<string, QueueKey>()).set(id, queueKey);
+      outdatedKeys.set(deps, (outdatedKeys.get(deps) ?? new Map<string, QueueKey>()).set(id, queueKey));
   });
   const proclaim = async (next: Bytes, callOptions: CallOptions = {}): Promise<void> => {
     const txn = position.guard(beginTxn(deps.caller)).do(op.put(position.key, next, { keepLease: true }));

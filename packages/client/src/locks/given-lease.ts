@@ -63,7 +63,8 @@ async function removeLateKey(
   key: Uint8Array,
   isUsed: () => boolean,
 ): Promise<void> {
-  const polls = polling.getOrInsertComputed(lease, () => new Map<string, number>());
+  const polls = polling.get(lease) ?? new Map<string, number>();
+  polling.set(lease, polls);
   const id = keyId(key);
   const isPolling = polls.has(id);
   polls.set(id, 0);

@@ -165,7 +165,8 @@ class FirstPosition implements Recipe {
     const { given, caller } = this;
     const { taskBudget = null } = this.deps;
     const [owner, id] = [given ?? this.deps.leasePool, keyId(this.prefix)];
-    const byName = localQueues.getOrInsertComputed(owner, () => new ShortLivedMap<string, LocalQueue>());
+    const byName = localQueues.get(owner) ?? new ShortLivedMap<string, LocalQueue>();
+    localQueues.set(owner, byName);
     const onEmpty = (): unknown => byName.get(id) === queue && byName.delete(id);
     const queue: LocalQueue =
       byName.get(id) ?? new LocalQueue(caller.settings.clock, taskBudget, onEmpty, given !== null);

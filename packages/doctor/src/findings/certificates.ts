@@ -206,8 +206,9 @@ function groupsOf(failures: readonly Failure[]): readonly (readonly Failure[])[]
   const reasons = Map.groupBy(fromPeers.length > 0 ? fromPeers : unnamed, ({ verifier }) => verifier);
   const groups = new Map<TlsErrorKind, Failure[]>();
   const add = (kind: TlsErrorKind, failure: Failure): void => {
-    const group = groups.getOrInsertComputed(kind, () => []);
+    const group = groups.get(kind) ?? [];
     group.push(failure);
+    groups.set(kind, group);
   };
   for (const [owner, own] of byOwner) {
     let main = mainKind(own);

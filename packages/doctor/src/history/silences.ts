@@ -62,12 +62,8 @@ export function silencesOf(events: readonly LogEvent[], product: Product, endMs:
     if (before !== undefined && hasLapsed(before, atMs)) close(peer, atMs, "lapsed");
     const isStale = product === "etcd" && endOf(event) - (heardMs.get(peer) ?? -Infinity) < staleProbeMs;
     if (removed.has(peer) || (kind === "unreachable" && isStale && !pending.has(peer))) return;
-    const open = pending.getOrInsertComputed(peer, () => ({
-      begin: event,
-      complaints: [],
-      lastMs: atMs,
-      isLost: false,
-    }));
+    const open = pending.get(peer) ?? { begin: event, complaints: [], lastMs: atMs, isLost: false };
+    pending.set(peer, open);
     open.complaints.push(event);
     open.lastMs = Math.max(open.lastMs, endOf(event));
     open.isLost ||= kind === "unheard";

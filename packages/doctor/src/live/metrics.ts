@@ -26,7 +26,9 @@ export function readMetrics(text: string): Metrics {
       ),
       value: value === "+Inf" ? Number.POSITIVE_INFINITY : Number(value),
     };
-    metrics.getOrInsertComputed(name, () => []).push(sample);
+    const known = metrics.get(name);
+    if (known === undefined) metrics.set(name, [sample]);
+    else known.push(sample);
   }
   return metrics;
 }

@@ -22,7 +22,7 @@ export function groupSections(all: readonly Section[]): readonly Group[] {
     group.lastMs = Math.max(group.lastMs, lastMs);
     groups.set(section, group);
     for (const key of [`id ${id}`, `name ${section.name}`, originOf(section), familyOf(section)])
-      index.getOrInsertComputed(key, () => new Set()).add(group);
+      index.set(key, (index.get(key) ?? new Set()).add(group));
   };
   for (const section of sections) if (section.id !== "") place(section, find(`id ${section.id}`)[0]);
   for (const section of sections) {

@@ -262,7 +262,8 @@ export class Autopilot {
     const stalled = engine.progress.stalled();
     this.ledMs += observeEveryMs;
     for (const { id } of engine.replica.roster.list()) {
-      const history = this.failures.getOrInsertComputed(id, () => new FailureHistory(timing));
+      const history = this.failures.get(id) ?? new FailureHistory(timing);
+      this.failures.set(id, history);
       const isFull = engine.diskSpace.levels.of(id) === "full";
       history.observe(this.ledMs, stalled.includes(id) || isFull, this.incarnationOf(id));
     }

@@ -149,15 +149,12 @@ export class AppendBatcher {
   }
 
   private followerOf(id: NodeId): Follower {
-    return this.followers.getOrInsertComputed(id, () => ({
-      sent: 0,
-      told: 0,
-      match: 0,
-      awaitedFrom: 0,
-      awaitedTo: 0,
-      attendedUntilMs: 0,
-      held: null,
-    }));
+    let follower = this.followers.get(id);
+    if (follower === undefined) {
+      follower = { sent: 0, told: 0, match: 0, awaitedFrom: 0, awaitedTo: 0, attendedUntilMs: 0, held: null };
+      this.followers.set(id, follower);
+    }
+    return follower;
   }
 
   private isRepeated(message: Message, nowMs: number): boolean {

@@ -61,11 +61,11 @@ export class FailureDetector {
 
   /** Checks a peer. Returns its change of health, if any, and whether to probe it now. */
   observe(peer: NodeId, signs: PeerActivity, nowMs: number): CheckResult {
-    const state = this.peers.getOrInsertComputed(peer, () => ({
-      health: "suspect",
-      sinceMs: nowMs,
-      probeAtMs: nowMs,
-    }));
+    let state = this.peers.get(peer);
+    if (state === undefined) {
+      state = { health: "suspect", sinceMs: nowMs, probeAtMs: nowMs };
+      this.peers.set(peer, state);
+    }
     const limitMs = this.silenceLimitMs(signs);
     const silentMs = nowMs - (signs.lastHeardAtMs ?? state.sinceMs);
     if (signs.lastHeardAtMs !== null && silentMs <= limitMs) {

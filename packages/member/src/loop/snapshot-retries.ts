@@ -89,12 +89,14 @@ export class SnapshotRetries {
 
   private of(peer: NodeId): Attempts {
     this.followTerm();
-    return this.attempts.getOrInsertComputed(peer, () => ({
+    const attempts = this.attempts.get(peer) ?? {
       failures: 0,
       offset: 0,
       furthestOffset: 0,
       reportAtMs: null,
-    }));
+    };
+    this.attempts.set(peer, attempts);
+    return attempts;
   }
 
   private followTerm(): void {

@@ -40,7 +40,8 @@ export async function readLocalData(
 ): Promise<LocalData> {
   const splitters = new Map<number, HeadSplitter>();
   const intact = await log.verifySnapshots(({ index }, chunk) => {
-    const splitter = splitters.getOrInsertComputed(index, () => new HeadSplitter());
+    const splitter = splitters.get(index) ?? new HeadSplitter();
+    splitters.set(index, splitter);
     splitter.take(chunk);
   });
   let stateHealth = damage.state;

@@ -363,14 +363,18 @@ export class HealthChecker {
     const key = keyOf(instance);
     const nowMs = awake.now;
     const { address, port } = instance;
-    const state = this.states.getOrInsertComputed(key, () => ({
-      checks: new Map(),
-      endpoint: { address, port },
-      penalty: new FlapPenalty(),
-      heardAtMs: Number.NEGATIVE_INFINITY,
-      changedAtMs: Number.NEGATIVE_INFINITY,
-      reuseAtMs: nowMs,
-    }));
+    let state = this.states.get(key);
+    if (state === undefined) {
+      state = {
+        checks: new Map(),
+        endpoint: { address, port },
+        penalty: new FlapPenalty(),
+        heardAtMs: Number.NEGATIVE_INFINITY,
+        changedAtMs: Number.NEGATIVE_INFINITY,
+        reuseAtMs: nowMs,
+      };
+      this.states.set(key, state);
+    }
     // An instance that has moved is probed soon, and the failures of its former endpoint do not count towards its removal.
     if (state.endpoint.address !== address || state.endpoint.port !== port) {
       state.endpoint = { address, port };

@@ -14,7 +14,7 @@ export class KeysByService {
     if (this.services.get(key) === service) return;
     this.delete(key);
     this.services.set(key, service);
-    this.keys.getOrInsertComputed(service, () => new Set<string>()).add(key);
+    this.keys.set(service, (this.keys.get(service) ?? new Set<string>()).add(key));
   }
 
   delete(key: string): void {

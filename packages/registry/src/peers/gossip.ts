@@ -444,7 +444,12 @@ export class Gossip {
   }
 
   private outboxOf(peer: NodeId): Outbox {
-    return this.outboxes.getOrInsertComputed(peer, () => new Outbox());
+    let outbox = this.outboxes.get(peer);
+    if (outbox === undefined) {
+      outbox = new Outbox();
+      this.outboxes.set(peer, outbox);
+    }
+    return outbox;
   }
 
   /** The marks in differing buckets: as many whole buckets as fit into one response, and at least one. */

@@ -143,6 +143,11 @@ export class IndexExchange {
   }
 
   private outboxOf(peer: NodeId): Outbox {
-    return this.outboxes.getOrInsertComputed(peer, () => new Outbox());
+    let outbox = this.outboxes.get(peer);
+    if (outbox === undefined) {
+      outbox = new Outbox();
+      this.outboxes.set(peer, outbox);
+    }
+    return outbox;
   }
 }

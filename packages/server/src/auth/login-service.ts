@@ -116,9 +116,10 @@ export class LoginService {
     const stored = storeMember.auth.view.passwordHash(name);
     const hash = stored === null ? null : Buffer.from(stored).toString("latin1");
     const key = JSON.stringify([name, password, hash]);
-    const comparison = comparisons.getOrInsertComputed(key, () =>
-      passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key)),
-    );
+    const comparison =
+      comparisons.get(key) ??
+      passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key));
+    comparisons.set(key, comparison);
     if ((await comparison) === true && stored !== null) return stored;
     attempt.guess = key;
     throw etcdError("authenticationFailed");

@@ -75,9 +75,10 @@ export class PasswordLogins {
     const digest = createHmac("sha256", this.key).update(`${scope} ${credentials}`).digest("base64");
     if (this.isCurrent(digest, user)) return identified(user);
     if (this.rejections.has(context)) throw this.rejections.get(context);
-    const pending = this.pending.getOrInsertComputed(digest, () =>
-      this.compare(digest, user, password, context).finally(() => this.pending.delete(digest)),
-    );
+    const pending =
+      this.pending.get(digest) ??
+      this.compare(digest, user, password, context).finally(() => this.pending.delete(digest));
+    this.pending.set(digest, pending);
     return pending.then(
       // The password may have been set again while it was compared.
       () => this.verify(credentials, context, identified),

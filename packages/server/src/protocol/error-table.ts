@@ -259,9 +259,10 @@ function ofMember(error: MemberError): RpcError {
 const overloadStatuses = new WeakMap<OverloadError, RpcError>();
 
 function ofOverload(error: OverloadError): RpcError {
-  return overloadStatuses.getOrInsertComputed(error, () =>
-    makeShared(resourceExhausted, `${etcdPrefix}${error.message}`),
-  );
+  const status =
+    overloadStatuses.get(error) ?? makeShared(resourceExhausted, `${etcdPrefix}${error.message}`);
+  overloadStatuses.set(error, status);
+  return status;
 }
 
 /** Converts any error that a handler threw to the client's status. */

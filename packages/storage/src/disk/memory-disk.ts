@@ -280,7 +280,9 @@ export class MemoryDisk implements Disk, OperationTarget {
     for (const [path, { current, durable, pending }] of this.directories) {
       const clones = new Map<MemoryInode, MemoryInode>();
       const cloned = (inode: MemoryInode): MemoryInode => {
-        return clones.getOrInsertComputed(inode, () => inode.clone());
+        const clone = clones.get(inode) ?? inode.clone();
+        clones.set(inode, clone);
+        return clone;
       };
       const names = (map: Map<string, MemoryInode>): Map<string, MemoryInode> =>
         new Map([...map].map(([name, inode]) => [name, cloned(inode)]));

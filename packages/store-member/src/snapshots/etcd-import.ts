@@ -203,7 +203,9 @@ class Fields {
   }
 
   private addBlock(field: number, block: Uint8Array): void {
-    this.blocks.getOrInsertComputed(field, () => []).push(block);
+    const known = this.blocks.get(field);
+    if (known === undefined) this.blocks.set(field, [block]);
+    else known.push(block);
   }
 
   private block(): Uint8Array {

@@ -72,7 +72,11 @@ export class SimNetwork {
 
   /** The link from one member to another. */
   way(from: NodeId, to: NodeId): LinkDirection {
-    const ways = this.ways.getOrInsertComputed(from, () => new Map());
+    let ways = this.ways.get(from);
+    if (ways === undefined) {
+      ways = new Map();
+      this.ways.set(from, ways);
+    }
     let way = ways.get(to);
     if (way === undefined) {
       const { topology, places, latency } = this.options;

@@ -209,7 +209,9 @@ async function contentsOf(file: string, bytesMax: number): Promise<Buffer> {
   const found = await stat(file, { bigint: true });
   if (!found.isFIFO()) return readBounded(file, bytesMax);
   const pipe = `${found.dev}/${found.ino}`;
-  return pipeContents.getOrInsertComputed(pipe, () => readBounded(file, bytesMax));
+  const contents = pipeContents.get(pipe) ?? readBounded(file, bytesMax);
+  pipeContents.set(pipe, contents);
+  return contents;
 }
 
 /** A digest of the files' contents. An unreadable file counts as empty. */

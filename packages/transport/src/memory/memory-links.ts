@@ -83,7 +83,11 @@ export class MemoryLinks {
 
   /** One direction; the same object for as long as the network lasts. */
   between(from: NodeId, to: NodeId): MemoryLink {
-    const links = this.all.getOrInsertComputed(from, () => new Map());
+    let links = this.all.get(from);
+    if (links === undefined) {
+      links = new Map();
+      this.all.set(from, links);
+    }
     let link = links.get(to);
     if (link === undefined) {
       const flows = Object.keys(Lane).map((): Flow => ({ messages: 0, bytes: 0 }));

@@ -241,14 +241,15 @@ export class ScheduleHandler implements AsyncDisposable {
     }
     if (!isOwn) return;
     if (known === undefined) this.checkTiming(prefix, state);
-    const entry = entries.getOrInsertComputed(prefix, () => ({
+    const entry = entries.get(prefix) ?? {
       createRevision: stored.createRevision,
       dueAtMs: 0,
       doneMs: 0,
       turn: null,
       waitingSinceMs: null,
       ownFailure: null,
-    }));
+    };
+    entries.set(prefix, entry);
     entry.doneMs = Math.min(coordinator.wallMs(), Math.max(entry.doneMs, doneUntil(state, this.settings)));
     const dueAtMs = this.dueAt(prefix, state, stored);
     if (dueAtMs !== entry.dueAtMs) {

@@ -121,7 +121,8 @@ const cronsMax = 32;
 function cronOf(expression: string, timezone: string): Cron {
   const id = `${timezone} ${expression}`;
   const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-  const cron = crons.getOrInsertComputed(id, () => new Cron(expression, { ...zone, ...syntax }));
+  const cron = crons.get(id) ?? new Cron(expression, { ...zone, ...syntax });
+  crons.set(id, cron);
   if (crons.size > cronsMax) crons.delete(crons.keys().next().value ?? "");
   return cron;
 }
@@ -149,10 +150,10 @@ const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
 /** Throws RangeError if there is no such zone. */
 function offsetFormat(timeZone: string): Intl.DateTimeFormat {
-  return offsetFormats.getOrInsertComputed(
-    timeZone,
-    () => new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" }),
-  );
+  const format =
+    offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  offsetFormats.set(timeZone, format);
+  return format;
 }
 
 /** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */

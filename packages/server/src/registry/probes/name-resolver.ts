@@ -31,11 +31,12 @@ export class NameResolver {
   resolve(host: string, signal: AbortSignal): Promise<LookupAddress[]> {
     const family = isIP(host);
     if (family !== 0) return Promise.resolve([{ address: host, family }]);
-    const entry = this.lookups.getOrInsertComputed(host, () => ({
+    const entry = this.lookups.get(host) ?? {
       ...Promise.withResolvers<LookupAddress[]>(),
       waiters: 0,
       isRunning: false,
-    }));
+    };
+    this.lookups.set(host, entry);
     entry.waiters++;
     const leave = (): void => {
       if (--entry.waiters === 0 && !entry.isRunning) this.lookups.delete(host);
