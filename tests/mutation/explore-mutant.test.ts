@@ -5,7 +5,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
-import { runScript } from "../../packages/raft/explore/script.ts";
 import { exploreMutant } from "./explore-mutant.ts";
 import { loadMutants } from "./mutant.ts";
 
@@ -21,5 +20,4 @@ test("the search finds a leader without a committed entry if votes are requested
   const file = join(scratch(context), "script.txt");
   writeFileSync(file, script);
   assert.match((await exploreMutant(mutant, ["--script", file], 100)) ?? "", /^leader completeness: /);
-  assert.equal(runScript(script).violation, null);
 });

@@ -7,7 +7,7 @@ import { basename } from "node:path";
 import type { Directive } from "./script.ts";
 
 /** The published scripts that have an election with asynchronous writes. */
-const scripts = ["async_storage_writes.txt", "async_storage_writes_append_aba_race.txt"];
+const scripts = new Set(["async_storage_writes.txt", "async_storage_writes_append_aba_race.txt"]);
 
 type Report = {
   readonly directive: Directive;
@@ -18,7 +18,7 @@ type Report = {
 
 /** Whether the difference shows in the script at this path. */
 export function hasHeldVotes(path: string): boolean {
-  return scripts.includes(basename(path));
+  return scripts.has(basename(path));
 }
 
 /**
