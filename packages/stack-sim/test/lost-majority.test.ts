@@ -176,6 +176,8 @@ for (const lost of [1, 2])
   scenario(
     `with ${lost} of 3 voters deleted, a probe that restarts the waiting replicas only delays them`,
     async (deployment, pods) => {
+      // A survivor keeps only the writes that have reached it.
+      for (const { client } of pods) assert.ok(await client.get("kept"));
       for (const pod of pods.slice(0, lost)) deployment.kill(pod);
       let left = pods.slice(lost);
       for (let restarts = 0; restarts === 0 || !left.every(({ isReady }) => isReady); restarts++) {

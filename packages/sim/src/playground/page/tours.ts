@@ -133,8 +133,8 @@ export const tours: readonly Tour[] = [
     { settings: { ...freePlan.settings, leaseReads: true } },
     {
       950: "With lease reads, a leader serves reads alone until its lease expires by its own clock. This leader's clock almost stops, and it is partitioned.",
-      1020: cutOff(leader, 2000),
-      1021: { kind: "x-clock-drift", ppm: -900_000, selector: leader, durationMs: null },
+      1030: cutOff(leader, 2000),
+      1031: { kind: "x-clock-drift", ppm: -900_000, selector: leader, durationMs: null },
       1400: write,
       1401: "The others have a new leader and a new value. The old leader still trusts its lease and serves a stale read. That is why lease reads are off by default.",
       1500: call("read", named(firstWithLeases)),
