@@ -34,12 +34,13 @@ test("after a raise that keeps the history, only a watch from a skipped revision
   driver.put("a", "1");
   driver.put("b");
   driver.apply(skip);
-  assert.deepEqual([from(high + 3), from(high + 4)], [[], [`canceled ${high}`]]);
+  assert.deepEqual([from(high + 3), from(high + 4)], [[], [`canceled ${high + 1000}`]]);
+  assert.deepEqual(from(high + 1000), [], "a client can resume where the cancellation says");
   driver.put("a", "2");
   const [first, second] = [`${high + 1}:put a=1`, `${high + 1001}:put a=2`];
   assert.deepEqual(
     [1, 3, 4, 1000, 1001].map((at) => from(high + at)),
-    [...[[first, second], [second]], ...[[`canceled ${high}`], [`canceled ${high}`], [second]]],
+    [...[[first, second], [second]], ...[[`canceled ${high + 1001}`], [`canceled ${high + 1001}`], [second]]],
   );
   assert.partialDeepStrictEqual(driver.apply({ kind: "compaction", revision: high + 500 }), {
     code: "compacted",

@@ -76,6 +76,12 @@ export function isPassedOver(keys: Omit<ReadableKeys, "visibleRevision">, revisi
   return revision > 1 && keys.revision >= clockRevisionMin && isInGap(keys, revision);
 }
 
+/** The first revision after one that was passed over: that of the next change, or else the current one. Throws `corrupt`. */
+export function endOfGap(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): number {
+  const { log } = keys.reader;
+  return log.seek(log.after(revision))?.modRevision ?? keys.revision;
+}
+
 function isInGap(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
   if (revision <= keys.compactRevision || revision >= keys.revision) return false;
   const { log } = keys.reader;

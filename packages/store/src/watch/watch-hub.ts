@@ -10,7 +10,7 @@ import { bytesText, OverloadError } from "@quorate/foundation";
 import { noBytes } from "@quorate/foundation/bytes";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import { type AppliedChange, clockRevisionMin, isPassedOver } from "../keys/key-space.ts";
+import { type AppliedChange, clockRevisionMin, endOfGap, isPassedOver } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
 import type { VersionRecord } from "../keys/version-record.ts";
@@ -125,8 +125,10 @@ export class WatchHub {
     if (isEmptyRange(range)) return { ok: false, code: "range-empty" };
     const next = this.source().revision + 1;
     const wanted = request.startRevision === 0 ? next : request.startRevision;
-    const start = this.followsSkipped(wanted) ? -1 : wanted;
+    const resumeRevision = this.resumeAfterSkip(wanted);
+    const start = resumeRevision > 0 ? -1 : wanted;
     const watcher = new Watcher(request, range, start, this.limits);
+    watcher.resumeRevision = resumeRevision;
     this.watchers.set(watcher, null);
     if (start >= next) this.move(watcher, this.synced);
     else this.list(watcher);
@@ -300,12 +302,15 @@ export class WatchHub {
     if (this.ready.length + this.readyLagging.length === 1) this.onReady();
   }
 
-  private followsSkipped(start: number): boolean {
+  /** The first revision at which a watch can start, if a restore has passed over the one before `start`; otherwise 0. */
+  private resumeAfterSkip(start: number): number {
+    const keys = this.source();
     try {
-      return isPassedOver(this.source(), start - 1);
+      const end = isPassedOver(keys, start - 1) ? endOfGap(keys, start - 1) : 0;
+      return end === start ? 0 : end;
     } catch (error) {
       // The watch meets the damage itself.
-      if (error instanceof StoreError) return false;
+      if (error instanceof StoreError) return 0;
       throw error;
     }
   }
@@ -323,11 +328,9 @@ export class WatchHub {
     if (!this.isCompacted(watcher)) return null;
     this.cancel(watcher);
     const { revision, compactRevision } = this.source();
-    // A skip may have compacted nothing, but clients recognize this error only by a positive revision.
-    return {
-      kind: "canceled",
-      compactRevision: revision < clockRevisionMin ? compactRevision : Math.max(1, compactRevision),
-    };
+    // Clients resume at this revision, so after a skip it must not be before their start. They recognize the error only if it is positive.
+    const lowest = revision < clockRevisionMin ? 0 : Math.max(1, watcher.resumeRevision);
+    return { kind: "canceled", compactRevision: Math.max(lowest, compactRevision) };
   }
 
   private takeBuffer(watcher: Watcher): WatchBatch {

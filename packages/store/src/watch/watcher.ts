@@ -76,6 +76,8 @@ export class Watcher {
   readonly startRevision: number;
   /** Next revision that was neither handed out, nor buffered, nor found without a match. Its group may be further. */
   nextRevision: number;
+  /** If its start follows a revision that a restore has passed over: the first revision after those. Otherwise 0. */
+  resumeRevision = 0;
   /** Whether new revisions go straight to the buffer. */
   synced = false;
   closed = false;
