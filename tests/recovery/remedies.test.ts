@@ -89,7 +89,7 @@ test("every command and flag that a message mentions exists", () => {
       if (file.includes("doctor/") && /\b(?:etcd|etcdctl|etcdutl|kubectl|kubeadm|k3s|fio)\b/.test(line))
         continue;
       for (const [, name = ""] of line.matchAll(/(?<=[\s"'`])--([a-z][a-z0-9-]*[a-z0-9])(?![a-z-])/g))
-        if (!isFlag(name)) wrong.push(`${place}: --${name}`);
+        if (!isFlag(name) && !line.includes(`npm install --${name} `)) wrong.push(`${place}: --${name}`);
     }
   }
   assert.deepEqual(wrong, []);
