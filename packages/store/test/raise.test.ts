@@ -39,8 +39,11 @@ test("after a raise that keeps the history, only a watch from a skipped revision
   driver.put("a", "2");
   const [first, second] = [`${high + 1}:put a=1`, `${high + 1001}:put a=2`];
   assert.deepEqual(
-    [1, 3, 4, 1000, 1001].map((at) => from(high + at)),
-    [...[[first, second], [second]], ...[[`canceled ${high + 1001}`], [`canceled ${high + 1001}`], [second]]],
+    [1, 3, 4, 999, 1000, 1001].map((at) => from(high + at)),
+    [
+      ...[[first, second], [second]],
+      ...[[`canceled ${high + 1000}`], [`canceled ${high + 1000}`], [second], [second]],
+    ],
   );
   assert.partialDeepStrictEqual(driver.apply({ kind: "compaction", revision: high + 500 }), {
     code: "compacted",

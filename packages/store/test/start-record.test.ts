@@ -40,5 +40,5 @@ test("the skip after a restore keeps a long history, and cancels a watch from a 
   driver.put("a", "2");
   const latest = `${2 ** 51 + 1}:put a=2`;
   assert.deepEqual([from(2), from(revision + 1)], [["2:put a=1", latest], [latest]]);
-  assert.deepEqual(from(revision + 2), [`canceled ${2 ** 51 + 1}`]);
+  assert.deepEqual(from(revision + 2), [`canceled ${2 ** 51}`]);
 });

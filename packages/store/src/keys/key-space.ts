@@ -76,10 +76,10 @@ export function isPassedOver(keys: Omit<ReadableKeys, "visibleRevision">, revisi
   return revision > 1 && keys.revision >= clockRevisionMin && isInGap(keys, revision);
 }
 
-/** The first revision after one that was passed over: that of the next change, or else the current one. Throws `corrupt`. */
+/** The revision to which a restore has raised the store, given one that it has passed over. Throws `corrupt`. */
 export function endOfGap(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): number {
   const { log } = keys.reader;
-  return log.seek(log.after(revision))?.modRevision ?? keys.revision;
+  return (log.seek(log.after(revision))?.modRevision ?? keys.revision + 1) - 1;
 }
 
 function isInGap(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
