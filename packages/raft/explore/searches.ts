@@ -37,8 +37,11 @@ export const quickSearches: Readonly<Record<string, Bounds>> = {
 /** Together they take about half an hour. */
 export const longSearches: Readonly<Record<string, Bounds>> = {
   "three-elections": bounds({ campaign: 3, crash: 2 }, "hasOneFaulty", "losesOldMessages"),
-  "lost-entry-pre-vote": bounds({ campaign: 2, propose: 1, crash: 1 }, "preVote", ...narrow),
+  "pre-votes": bounds({ campaign: 2, crash: 1 }, "preVote", "losesOldMessages"),
+  "pre-votes-and-entry": bounds({ campaign: 2, propose: 1 }, "preVote", ...narrow),
   "joint-election": bounds({ campaign: 1, change: 1 }, ...narrow),
+  "joint-election-and-crash": bounds({ campaign: 1, crash: 1, change: 1 }, ...narrow),
+  "two-crashes-anywhere": bounds({ campaign: 2, propose: 1, crash: 2 }, "hasLeader", "losesOldMessages"),
   "lost-entry-anywhere": bounds({ campaign: 2, propose: 1, crash: 1 }, "hasLeader", "losesOldMessages"),
   "read-and-election": bounds({ campaign: 1, propose: 1, crash: 1, read: 1, forward: 1 }, ...narrow),
   "two-crashes": bounds({ campaign: 2, propose: 1, crash: 2 }, ...narrow),
