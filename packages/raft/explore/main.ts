@@ -11,7 +11,7 @@ import { longSearches, quickSearches } from "./searches.ts";
 const all = { ...quickSearches, ...longSearches };
 const usage = `usage: npm run explore -- [--long | NAME… | --script FILE]
 
-  --long         the searches of half an hour, instead of those of a minute
+  --long         the long searches, instead of those of a minute
   NAME           one of ${Object.keys(all).join(", ")}
   --script FILE  runs a script that a search has printed`;
 

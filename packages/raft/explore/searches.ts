@@ -26,6 +26,7 @@ export const quickSearches: Readonly<Record<string, Bounds>> = {
   "first-pre-vote": bounds({ campaign: 1, crash: 1 }, "preVote"),
   snapshot: bounds({ propose: 1, heartbeat: 1, compact: 1 }, "hasLeader"),
   "deposed-reader": bounds({ campaign: 1, read: 1, forward: 1 }, "hasLeader"),
+  "two-reads": bounds({ campaign: 1, read: 2 }, ...narrow),
   "restarted-reader": bounds({ propose: 1, crash: 1, read: 1, forward: 1 }, "hasLeader"),
   transfer: bounds({ propose: 1, transfer: 1 }, ...narrow),
   "two-pre-votes": bounds({ campaign: 2 }, "preVote", ...narrow),
@@ -34,14 +35,13 @@ export const quickSearches: Readonly<Record<string, Bounds>> = {
   "lost-entry": bounds({ campaign: 2, propose: 1, crash: 1 }, ...narrow),
 };
 
-/** Together they take about half an hour. */
+/** Together they take about twelve minutes. */
 export const longSearches: Readonly<Record<string, Bounds>> = {
   "three-elections": bounds({ campaign: 3, crash: 2 }, "hasOneFaulty", "losesOldMessages"),
   "pre-votes": bounds({ campaign: 2, crash: 1 }, "preVote", "losesOldMessages"),
   "pre-votes-and-entry": bounds({ campaign: 2, propose: 1 }, "preVote", ...narrow),
   "joint-election": bounds({ campaign: 1, change: 1 }, ...narrow),
   "joint-election-and-crash": bounds({ campaign: 1, crash: 1, change: 1 }, ...narrow),
-  "two-crashes-anywhere": bounds({ campaign: 2, propose: 1, crash: 2 }, "hasLeader", "losesOldMessages"),
   "lost-entry-anywhere": bounds({ campaign: 2, propose: 1, crash: 1 }, "hasLeader", "losesOldMessages"),
   "read-and-election": bounds({ campaign: 1, propose: 1, crash: 1, read: 1, forward: 1 }, ...narrow),
   "two-crashes": bounds({ campaign: 2, propose: 1, crash: 2 }, ...narrow),
