@@ -328,9 +328,9 @@ export class WatchHub {
     if (!this.isCompacted(watcher)) return null;
     this.cancel(watcher);
     const { revision, compactRevision } = this.source();
+    if (revision < clockRevisionMin) return { kind: "canceled", compactRevision };
     // Clients resume at this revision, so after a skip it must not be before their start. They recognize the error only if it is positive.
-    const lowest = revision < clockRevisionMin ? 0 : Math.max(1, watcher.resumeRevision);
-    return { kind: "canceled", compactRevision: Math.max(lowest, compactRevision) };
+    return { kind: "canceled", compactRevision: Math.max(1, watcher.resumeRevision, compactRevision) };
   }
 
   private takeBuffer(watcher: Watcher): WatchBatch {
