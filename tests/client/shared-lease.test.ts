@@ -10,11 +10,13 @@ import {
   type Client,
   type ClientError,
   type ClientOptions,
+  type Connection,
   connect,
   type Hold,
   type Lock,
   op,
 } from "@quorate/client";
+import { dialGrpc } from "@quorate/client/grpc-dial";
 import { until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
@@ -140,14 +142,22 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
 
   test("the holder of a lock only watches its key between its audits", async (context) => {
     const clock = new TestClock();
-    const client = await open(context, { clock });
+    // The server's metrics would also count the late calls of other tests' clients.
+    const methods: string[] = [];
+    const dial = (url: string): Connection => {
+      const connection = dialGrpc(url, {});
+      const unary = connection.unary.bind(connection);
+      connection.unary = (method, ...rest) => (methods.push(method.name), unary(method, ...rest));
+      return connection;
+    };
+    const client = await open(context, { clock, dial });
     const lock = await client.lock("quiet", { ttlSeconds: 600 });
-    const first = await calls();
+    methods.length = 0;
     for (let second = 0; second < 10; second++) {
       clock.advanceSync(1_000);
       await client.get("a round trip");
     }
-    assert.ok((await calls()) - first <= 11);
+    assert.deepEqual(methods, Array(10).fill("Range"));
     await lock.release();
   });
 

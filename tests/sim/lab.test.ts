@@ -82,11 +82,12 @@ test("a cluster that never recovers fails its recovery threshold, in the simulat
 });
 
 test("the lab fails a run whose writes pause for longer than the scenario expects", async () => {
-  const faults = [{ kind: "pod-failure", atMs: 200, selector: { mode: "all" } }];
+  // A run without any acknowledged write is undecided, so the clients get some time first.
+  const faults = [{ kind: "pod-failure", atMs: 3000, selector: { mode: "all" } }];
   const expect = { unansweredMs: { atMost: 500 } };
   writeFileSync(
     join(folder, "pause.json"),
-    JSON.stringify({ name: "pause", members: 1, safetyMs: 1200, faults, expect }),
+    JSON.stringify({ name: "pause", members: 1, safetyMs: 4000, faults, expect }),
   );
   const { code, said } = await quorate("lab --scenario pause.json --out pause");
   assert.match(said, /no write was acknowledged for \d+ ms; expected: at most 500 ms/);

@@ -108,7 +108,8 @@ async function startReplicas(manual: Manual, context: TestContext, example: stri
   );
   if (count > 1) {
     await Promise.all(replicas.map((replica) => replica.line("quorate init")));
-    await outputOf(start({ ...manual, folder }, context, [join(manual.folder, command), "init"]));
+    // In the replicas' working directory, init prefers them to those of other tests.
+    await outputOf(start(manual, context, [command, "init"]));
   }
   await Promise.all(replicas.map((replica) => replica.line("listening on")));
   return { replicas, httpPorts };
