@@ -32,8 +32,9 @@ import {
 import { identityOf } from "./machine-identity.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import type { Command, ResultCodec, SnapshotReader, SnapshotWriter, StateMachine } from "./state-machine.ts";
-import { runCommand, runQuery, withFormerComparison } from "./transaction.ts";
+import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
+import { withFormerComparison } from "./view.ts";
 
 /** The result of an entry. It must not depend on versions that are not active, which only some members have. */
 export type MachineOutcome =

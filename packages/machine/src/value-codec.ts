@@ -32,7 +32,7 @@ const Tag = {
   bareObject: 15,
   map: 16,
   set: 17,
-  /** Only in {@link copyValues}: an object that is not copied. */
+  /** An object that is not copied, but is known to the reader. */
   kept: 18,
 } as const;
 
@@ -49,12 +49,14 @@ export class UnsupportedValueError extends TypeError {
 /** A value, and its name for error messages. */
 export type NamedValue = readonly [name: string, value: unknown];
 
-/** How {@link copyValues} treats objects. */
+/** How an {@link Encoder} treats objects. */
 export type CopyRules = {
   /** Returns the object to read in place of the given one. */
   readonly unwrap?: (value: object) => object;
-  /** Whether the copy refers to the (unwrapped) object itself. */
-  readonly keeps?: (value: object) => boolean;
+  /** For an (unwrapped) object that is not to be copied: its position in the list that the {@link Decoder} gets. */
+  readonly keptAt?: (value: object) => number | undefined;
+  /** The contents of an (unwrapped) object, if they are not those that it has. */
+  readonly changed?: (value: object) => Contents | undefined;
 };
 
 /** Appends a value. @throws UnsupportedValueError */
@@ -68,12 +70,18 @@ export function readValue(reader: ByteReader): unknown {
   return new Decoder(reader).readAll(1)[0];
 }
 
-/** Copies values as a snapshot and a restore would. References between them are kept. @throws UnsupportedValueError */
-export function copyValues(values: readonly NamedValue[], rules: CopyRules = {}): readonly unknown[] {
+/**
+ * Copies values as a snapshot and a restore would. References between them are kept, and so are the objects in `kept`.
+ * @throws UnsupportedValueError
+ */
+export function copyValues(
+  values: readonly NamedValue[],
+  rules: CopyRules = {},
+  kept: readonly object[] = [],
+): readonly unknown[] {
   const writer = new ByteWriter();
-  const encoder = new Encoder(writer, values, rules);
-  encoder.writeContents(Number.POSITIVE_INFINITY);
-  return new Decoder(new ByteReader(writer.view()), encoder.kept).readAll(values.length);
+  new Encoder(writer, values, rules).writeContents(Number.POSITIVE_INFINITY);
+  return new Decoder(new ByteReader(writer.view()), kept).readAll(values.length);
 }
 
 /** {@link copyValues} for one value. */
@@ -87,8 +95,74 @@ export function isPrimitive(value: unknown): boolean {
   return value === null || (type !== "object" && type !== "function" && type !== "symbol");
 }
 
+/** Appends a value for which {@link isPrimitive} holds. */
+export function writePrimitive(writer: ByteWriter, value: unknown): void {
+  if (typeof value === "string") writeText(writer, value);
+  else if (typeof value === "number") writeNumber(writer, value);
+  else if (typeof value === "boolean") writer.u8(value ? Tag.true : Tag.false);
+  else if (typeof value === "bigint")
+    writer
+      .u8(Tag.bigint)
+      .flag(value < 0n)
+      .text((value < 0n ? -value : value).toString(16));
+  else writer.u8(value === null ? Tag.null : Tag.undefined);
+}
+
+function writeNumber(writer: ByteWriter, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0))
+    writer.u8(Tag.natural).varint(value);
+  // The bits of a NaN depend on the CPU.
+  else if (Number.isNaN(value)) writer.u8(Tag.nan);
+  else writer.u8(Tag.float).f64(value);
+}
+
+function writeText(writer: ByteWriter, text: string): void {
+  if (writeShortAscii(writer, Tag.text, text)) return;
+  if (text.isWellFormed()) {
+    writer.u8(Tag.text).text(text);
+    return;
+  }
+  writer.u8(Tag.codeUnits).varint(text.length);
+  for (let at = 0; at < text.length; at++) writer.u16(text.charCodeAt(at));
+}
+
+/** Reverses {@link writePrimitive}. @throws FormatError */
+export function readPrimitive(reader: ByteReader, tag = reader.u8()): unknown {
+  switch (tag) {
+    case Tag.undefined:
+      return undefined;
+    case Tag.null:
+      return null;
+    case Tag.false:
+      return false;
+    case Tag.true:
+      return true;
+    case Tag.natural:
+      return reader.varint();
+    case Tag.float:
+      return reader.f64();
+    case Tag.nan:
+      return Number.NaN;
+    case Tag.text:
+      return readText(reader);
+    case Tag.codeUnits: {
+      let text = "";
+      for (let left = reader.varint(); left > 0; left--) text += String.fromCharCode(reader.u16());
+      return text;
+    }
+    case Tag.bigint: {
+      const sign = reader.flag() ? -1n : 1n;
+      const digits = reader.exactText();
+      if (!/^[0-9a-f]+$/.test(digits)) throw new FormatError("a bigint has invalid digits");
+      return sign * BigInt(`0x${digits}`);
+    }
+    default:
+      throw new FormatError(`expected a primitive value, but found the tag ${tag}`);
+  }
+}
+
 /** The elements of a container, and their keys unless it is an array or a set. For a date or bytes, a copy is the only element. */
-type Contents = { readonly keys: readonly unknown[] | null; readonly values: readonly unknown[] };
+export type Contents = { readonly keys: readonly unknown[] | null; readonly values: readonly unknown[] };
 
 const noContents: Contents = { keys: null, values: [] };
 /** So many bytes are about as much work as an element. */
@@ -98,7 +172,6 @@ const noParent = -1;
 
 /** Writes values as they were when it was created, provided that it gets {@link preserve} before each change. */
 export class Encoder {
-  readonly kept: object[] = [];
   private readonly writer: ByteWriter;
   private readonly rules: CopyRules;
   private readonly numbers = new Map<object, number>();
@@ -144,7 +217,7 @@ export class Encoder {
     if (isLeaf(value)) return;
     if (!Array.isArray(value) && !(value instanceof Set) && Object.getOwnPropertySymbols(value).length > 0)
       throw new UnsupportedValueError(`a key of ${this.pathOf(this.current)}`, "a symbol");
-    this.contents = this.preserved?.get(value) ?? contentsOf(value);
+    this.contents = this.replacementOf(value) ?? contentsOf(value);
     this.at = 0;
     this.writer.varint(this.contents.values.length);
   }
@@ -162,46 +235,17 @@ export class Encoder {
   }
 
   private write(value: unknown, key: unknown): void {
-    const { writer } = this;
-    if (value === undefined) writer.u8(Tag.undefined);
-    else if (value === null) writer.u8(Tag.null);
-    else if (typeof value === "boolean") writer.u8(value ? Tag.true : Tag.false);
-    else if (typeof value === "number") this.writeNumber(value);
-    else if (typeof value === "string") this.writeText(value);
-    else if (typeof value === "bigint")
-      writer
-        .u8(Tag.bigint)
-        .flag(value < 0n)
-        .text((value < 0n ? -value : value).toString(16));
-    else if (typeof value === "object") this.writeObject(value, key);
+    if (typeof value === "object" && value !== null) this.writeObject(value, key);
+    else if (isPrimitive(value)) writePrimitive(this.writer, value);
     else throw new UnsupportedValueError(this.pathTo(this.current, key), `a ${typeof value}`);
-  }
-
-  private writeNumber(value: number): void {
-    const { writer } = this;
-    if (Number.isSafeInteger(value) && value >= 0 && !Object.is(value, -0))
-      writer.u8(Tag.natural).varint(value);
-    // The bits of a NaN depend on the CPU.
-    else if (Number.isNaN(value)) writer.u8(Tag.nan);
-    else writer.u8(Tag.float).f64(value);
-  }
-
-  private writeText(text: string): void {
-    const { writer } = this;
-    if (writeShortAscii(writer, Tag.text, text)) return;
-    if (text.isWellFormed()) {
-      writer.u8(Tag.text).text(text);
-      return;
-    }
-    writer.u8(Tag.codeUnits).varint(text.length);
-    for (let at = 0; at < text.length; at++) writer.u16(text.charCodeAt(at));
   }
 
   private writeObject(given: object, key: unknown): void {
     const { writer, numbers, rules } = this;
     const value = rules.unwrap?.(given) ?? given;
-    if (rules.keeps?.(value) === true) {
-      writer.u8(Tag.kept).varint(this.kept.push(value) - 1);
+    const keptAt = rules.keptAt?.(value);
+    if (keptAt !== undefined) {
+      writer.u8(Tag.kept).varint(keptAt);
       return;
     }
     const number = numbers.get(value);
@@ -221,9 +265,13 @@ export class Encoder {
     this.parents.push(this.current);
     this.names.push(key);
     if (tag !== Tag.date && tag !== Tag.bytes) return;
-    const leaf = this.preserved?.get(value)?.values[0] ?? value;
-    if (tag === Tag.date) this.writeNumber((leaf as Date).getTime());
+    const leaf = this.replacementOf(value)?.values[0] ?? value;
+    if (tag === Tag.date) writeNumber(writer, (leaf as Date).getTime());
     else writer.block(leaf as Uint8Array);
+  }
+
+  private replacementOf(value: object): Contents | undefined {
+    return this.preserved?.get(value) ?? this.rules.changed?.(value);
   }
 
   private writeKey(key: unknown): void {
@@ -242,7 +290,7 @@ export class Encoder {
 }
 
 /** An array is not copied. V8 lists a million entries of a map in milliseconds, but only if keys and values are listed apart. */
-function contentsOf(container: object): Contents {
+export function contentsOf(container: object): Contents {
   if (Array.isArray(container)) return { keys: null, values: container };
   if (container instanceof Map) return { keys: [...container.keys()], values: [...container.values()] };
   if (container instanceof Set) return { keys: null, values: [...container] };
@@ -253,7 +301,11 @@ function contentsOf(container: object): Contents {
 function copyContents(value: object): Contents {
   if (Array.isArray(value)) return { keys: null, values: value.slice() };
   if (!isLeaf(value)) return contentsOf(value);
-  return { keys: null, values: [value instanceof Uint8Array ? value.slice() : new Date(value)] };
+  return { keys: null, values: [copyLeaf(value)] };
+}
+
+export function copyLeaf(value: Leaf): Leaf {
+  return value instanceof Uint8Array ? value.slice() : new RealDate(value);
 }
 
 /** The error for an object as the key of a `Map` or the element of a `Set`, where no later command could name it. */
@@ -279,11 +331,13 @@ function tagOf(value: object): number | null {
     : null;
 }
 
+export type Leaf = Date | Uint8Array;
+
 /** Fake timers replace the global class. */
 const RealDate = Date;
 
 /** Whether an object of a state holds no other values. A query calls this for each object, where {@link tagOf} would be too slow. */
-export function isLeaf(value: object): value is Date | Uint8Array {
+export function isLeaf(value: object): value is Leaf {
   return value instanceof RealDate || ArrayBuffer.isView(value);
 }
 
@@ -344,7 +398,7 @@ export class Decoder {
   /** Reads a value, without its contents. @throws FormatError */
   read(): unknown {
     const tag = this.reader.u8();
-    if (tag < Tag.reference) return this.readPrimitive(tag);
+    if (tag < Tag.reference) return readPrimitive(this.reader, tag);
     if (tag === Tag.reference || tag === Tag.kept) {
       const value = (tag === Tag.kept ? this.kept : this.objects)[this.reader.varint()];
       if (value === undefined) throw new FormatError("a value refers to an object that does not exist");
@@ -355,45 +409,10 @@ export class Decoder {
     return value;
   }
 
-  private readPrimitive(tag = this.reader.u8()): unknown {
-    const { reader } = this;
-    switch (tag) {
-      case Tag.undefined:
-        return undefined;
-      case Tag.null:
-        return null;
-      case Tag.false:
-        return false;
-      case Tag.true:
-        return true;
-      case Tag.natural:
-        return reader.varint();
-      case Tag.float:
-        return reader.f64();
-      case Tag.nan:
-        return Number.NaN;
-      case Tag.text:
-        return readText(reader);
-      case Tag.codeUnits: {
-        let text = "";
-        for (let left = reader.varint(); left > 0; left--) text += String.fromCharCode(reader.u16());
-        return text;
-      }
-      case Tag.bigint: {
-        const sign = reader.flag() ? -1n : 1n;
-        const digits = reader.exactText();
-        if (!/^[0-9a-f]+$/.test(digits)) throw new FormatError("a bigint has invalid digits");
-        return sign * BigInt(`0x${digits}`);
-      }
-      default:
-        throw new FormatError(`expected a primitive value, but found the tag ${tag}`);
-    }
-  }
-
   private makeObject(tag: number): object {
     switch (tag) {
       case Tag.date:
-        return new Date(Number(this.readPrimitive()));
+        return new Date(Number(readPrimitive(this.reader)));
       case Tag.bytes:
         return new Uint8Array(this.reader.block());
       case Tag.array:
@@ -413,8 +432,8 @@ export class Decoder {
 
   private readElement(container: object): void {
     if (Array.isArray(container)) container.push(this.read());
-    else if (container instanceof Set) container.add(this.readPrimitive());
-    else if (container instanceof Map) container.set(this.readPrimitive(), this.read());
-    else setProperty(container, String(this.readPrimitive()), this.read());
+    else if (container instanceof Set) container.add(readPrimitive(this.reader));
+    else if (container instanceof Map) container.set(readPrimitive(this.reader), this.read());
+    else setProperty(container, String(readPrimitive(this.reader)), this.read());
   }
 }

@@ -32,33 +32,32 @@ const chunkMask = (1 << chunkBits) - 1;
 let areFieldsTaken = false;
 
 /** See the top of this file. Tables must be closed in the reverse order of their creation. */
-export class ViewTable {
+export class ViewTable<View extends { readonly target: object }> {
+  size = 0;
   /** Only for a query inside another transaction, whose positions must stay. */
-  private readonly nested = areFieldsTaken ? new Map<object, object>() : null;
-  /** Each object, followed by its view. */
-  private last: object[] = [];
+  private readonly nested = areFieldsTaken ? new Map<object, View>() : null;
+  private last: View[] = [];
   private readonly chunks = [this.last];
-  private length = 0;
 
   constructor() {
     areFieldsTaken = true;
   }
 
-  get(value: object): object | undefined {
+  get(value: object): View | undefined {
     if (this.nested !== null) return this.nested.get(value);
     const position = Positioned.get(value);
-    if (position >= this.length) return undefined;
-    const chunk = this.chunks[position >> chunkBits] as object[];
-    return chunk[position & chunkMask] === value ? chunk[(position & chunkMask) + 1] : undefined;
+    if (position >= this.size) return undefined;
+    const view = this.chunks[position >> chunkBits]?.[position & chunkMask];
+    return view?.target === value ? view : undefined;
   }
 
-  /** Adds an object that has no view yet. */
-  add(value: object, view: object): void {
-    if (this.nested !== null) return void this.nested.set(value, view);
+  /** Adds the view of an object that has none yet. */
+  add(view: View): void {
+    const position = this.size++;
+    if (this.nested !== null) return void this.nested.set(view.target, view);
     if (this.last.length > chunkMask) this.chunks.push((this.last = []));
-    Positioned.set(value, this.length);
-    this.last.push(value, view);
-    this.length += 2;
+    Positioned.set(view.target, position);
+    this.last.push(view);
   }
 
   close(): void {

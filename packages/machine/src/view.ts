@@ -1,0 +1,513 @@
+/**
+ * The proxies behind which a command or a query gets the state. They read through the overlays of a draft, write to them, and list each
+ * change in a journal.
+ */
+
+import { absent, ChangeKind, entryOf, isCollection } from "./change.ts";
+import { ArrayOverlay, Cell, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
+import {
+  copyLeaf,
+  describeKey,
+  isLeaf,
+  isPrimitive,
+  keyError,
+  type Leaf,
+  UnsupportedValueError,
+} from "./value-codec.ts";
+import { ViewTable } from "./view-table.ts";
+
+/** A state, and what commands have changed in its containers, dates and bytes. The state must not change while the draft is used. */
+export type Draft = {
+  readonly state: object;
+  readonly overlays: Map<object, KeyedOverlay | ArrayOverlay>;
+  readonly leaves: Map<object, Leaf>;
+};
+
+/** One operation of a command. If it sets a value, it is also that value's cell. */
+export class Change extends Cell {
+  readonly view: View;
+  readonly kind: ChangeKind;
+  readonly key: unknown;
+  /** The position in the journal. */
+  readonly position: number;
+  /** The view of the value, if that was in the state before. */
+  stored: View | null = null;
+  isInsertion = false;
+
+  constructor(journal: Journal, view: View, kind: ChangeKind, key: unknown, value?: unknown) {
+    super(value, journal);
+    this.view = view;
+    this.kind = kind;
+    this.key = key;
+    this.position = journal.changes.length;
+  }
+
+  /** Whether the value is neither a primitive nor from the state. */
+  get addsObject(): boolean {
+    return this.stored === null && !isPrimitive(this.value);
+  }
+}
+
+/** The view whose proxy was last asked whether it is extensible. That saves a table of all proxies. */
+let probed: View | null = null;
+
+/** What one function has seen and changed. */
+export class Journal {
+  readonly draft: Draft;
+  readonly views = new ViewTable<View>();
+  readonly changes: Change[] = [];
+  readonly undoSteps: Undo[] = [];
+  /** The keys and values that have entered and left the state. */
+  readonly growth: { readonly inserted: unknown[]; readonly removed: unknown[] } | null;
+  /** By the copy that the function has got. */
+  leaves: Map<Leaf, View> | null = null;
+  /** The arrays that have had holes. */
+  holed: Set<ArrayOverlay> | null = null;
+  isOpen = true;
+
+  constructor(draft: Draft, tracksGrowth: boolean) {
+    this.draft = draft;
+    this.growth = tracksGrowth ? { inserted: [], removed: [] } : null;
+  }
+
+  /** What the function gets for an entry of a container. */
+  wrap(entry: unknown, parent: View | null, key: unknown): unknown {
+    if (typeof entry !== "object" || entry === null) return entry;
+    const value = valueOf(entry);
+    if (entry instanceof Change && entry.owner === this && entry.stored === null) return value;
+    if (typeof value !== "object" || value === null) return value;
+    this.checkOpen();
+    let view = this.views.get(value);
+    if (view === undefined) {
+      view = new View(this, value, parent, key);
+      this.views.add(view);
+    }
+    return view.handle;
+  }
+
+  /** Reverses {@link wrap}. */
+  viewBehind(value: unknown): View | undefined {
+    if (typeof value !== "object" || value === null) return undefined;
+    Reflect.isExtensible(value);
+    const view = probed;
+    probed = null;
+    return view?.handle === value && view.journal === this ? view : this.leaves?.get(value as Leaf);
+  }
+
+  record(change: Change, undo: Undo): void {
+    this.changes.push(change);
+    this.undoSteps.push(undo);
+  }
+
+  /** Notes an entry that has left its container. */
+  readonly retire = (entry: unknown): void => {
+    if (entry instanceof Cell && entry.owner === this) entry.isDead = true;
+    this.growth?.removed.push(valueOf(entry));
+  };
+
+  checkOpen(): void {
+    if (!this.isOpen)
+      throw new TypeError(
+        "the state was used after its command or query had returned; return the values that you need",
+      );
+  }
+}
+
+/** `console.log` shows a proxy's target without asking its traps. The object itself would lack the changes, so these stand in for it. */
+const inspectable = {
+  [Symbol.for("nodejs.util.inspect.custom")](this: object): unknown {
+    Reflect.isExtensible(this);
+    return probed?.shown();
+  },
+};
+const objectShell = Object.create(inspectable) as object;
+const arrayShell = Object.setPrototypeOf([], inspectable) as object;
+
+/** One object of the state, as one function sees it. */
+export class View implements ProxyHandler<object> {
+  readonly journal: Journal;
+  readonly target: object;
+  /** The function's proxy, or its copy of a date or bytes. */
+  readonly handle: object;
+  /** Where the function has found the object, and after how many changes and other objects. The state itself has no parent. */
+  readonly parent: View | null;
+  readonly key: unknown;
+  readonly foundAfter: number;
+  readonly number: number;
+  private overlay: KeyedOverlay | ArrayOverlay | undefined;
+
+  constructor(journal: Journal, target: object, parent: View | null, key: unknown) {
+    const { overlays, leaves } = journal.draft;
+    this.journal = journal;
+    this.target = target;
+    this.parent = parent;
+    this.key = key;
+    this.foundAfter = journal.changes.length;
+    this.number = journal.views.size;
+    this.overlay = overlays.size === 0 ? undefined : overlays.get(target);
+    if (isLeaf(target)) {
+      const copy = copyLeaf(leaves.get(target) ?? target);
+      (journal.leaves ??= new Map()).set(copy, this);
+      this.handle = copy;
+    } else this.handle = new Proxy(Array.isArray(target) ? arrayShell : objectShell, this);
+  }
+
+  /** A shallow copy for `console.log`. */
+  shown(): unknown {
+    const { target, handle } = this;
+    if (!this.journal.isOpen || (this.overlay === undefined && this.journal.draft.overlays.size === 0))
+      return target;
+    if (target instanceof Map) return new Map(handle as typeof target);
+    if (target instanceof Set) return new Set(handle as typeof target);
+    return Array.isArray(handle) ? handle.slice() : { ...handle };
+  }
+
+  // --- the proxy's traps
+
+  get(_: object, key: string | symbol): unknown {
+    const { target, journal, overlay } = this;
+    journal.checkOpen();
+    // Most reads are of data. Besides `__proto__` and `size`, the prototypes have only functions under string keys.
+    if (overlay === undefined && typeof key === "string" && key !== "__proto__") {
+      const value = (target as Record<string, unknown>)[key];
+      if (typeof value !== "function") return journal.wrap(value, this, key);
+    }
+    if (isCollection(target)) return this.memberOfCollection(key);
+    const entry = this.property(key);
+    if (entry !== absent) return journal.wrap(entry, this, key);
+    if (Array.isArray(target) && (key === "shift" || key === "unshift" || key === "splice"))
+      return (...args: unknown[]) => this.moveElements(key, args);
+    const prototype = Reflect.getPrototypeOf(target);
+    // A key from a command's input must not lead to Object.prototype.
+    return key === "__proto__" || prototype === null ? undefined : Reflect.get(prototype, key);
+  }
+
+  has(_: object, key: string | symbol): boolean {
+    const prototype = Reflect.getPrototypeOf(this.target);
+    return this.property(key) !== absent || (prototype !== null && key in prototype);
+  }
+
+  ownKeys(): (string | symbol)[] {
+    const { target, overlay } = this;
+    this.journal.checkOpen();
+    if (overlay === undefined || isCollection(target)) return Reflect.ownKeys(target);
+    return overlay instanceof ArrayOverlay
+      ? Reflect.ownKeys(overlay.contents().values)
+      : (overlay.listKeys() as string[]);
+  }
+
+  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
+    this.journal.checkOpen();
+    const entry = this.property(key);
+    if (entry === absent) return undefined;
+    const isData = key !== "length" || !Array.isArray(this.target);
+    return {
+      value: this.journal.wrap(entry, this, key),
+      writable: true,
+      enumerable: isData,
+      configurable: isData,
+    };
+  }
+
+  getPrototypeOf(): object | null {
+    return Reflect.getPrototypeOf(this.target);
+  }
+
+  set(_: object, key: string | symbol, value: unknown): boolean {
+    const { target } = this;
+    this.journal.checkOpen();
+    if (typeof key === "symbol") throw new UnsupportedValueError("a key in the state", "a symbol");
+    if (Array.isArray(target) && key === "length") this.setLength(Number(value));
+    else if (isCollection(target) || (Array.isArray(target) && !isIndex(key)))
+      throw new UnsupportedValueError(
+        `the state at …${describeKey(key)}`,
+        "a property of an array, Map or Set",
+      );
+    else this.put(Array.isArray(target) ? Number(key) : key, value);
+    return true;
+  }
+
+  deleteProperty(_: object, key: string | symbol): boolean {
+    const { journal } = this;
+    journal.checkOpen();
+    const before = this.property(key);
+    if (before === absent) return true;
+    if (!Array.isArray(this.target)) return this.delete(key);
+    if (key === "length") return false;
+    // The hole must be filled or cut off later, so only that is a change.
+    journal.undoSteps.push(this.array().set(Number(key), absent, before));
+    journal.retire(before);
+    this.noteHoles();
+    return true;
+  }
+
+  isExtensible(): boolean {
+    // oxlint-disable-next-line typescript/no-this-alias -- see `probed`
+    probed = this;
+    return true;
+  }
+
+  defineProperty(): boolean {
+    return rejectOperation("Object.defineProperty");
+  }
+
+  setPrototypeOf(): boolean {
+    return rejectOperation("Object.setPrototypeOf");
+  }
+
+  preventExtensions(): boolean {
+    return rejectOperation("Object.freeze or Object.seal");
+  }
+
+  // --- all containers
+
+  /** An own property: a value, a cell, or `absent`. */
+  private property(key: string | symbol): unknown {
+    const { target, overlay } = this;
+    if (typeof key === "symbol" || isCollection(target)) return absent;
+    if (!(overlay instanceof ArrayOverlay)) return this.entry(key);
+    if (key === "length") return overlay.length;
+    return isIndex(key) ? overlay.get(Number(key)) : absent;
+  }
+
+  private entry(key: unknown): unknown {
+    return this.overlay === undefined ? entryOf(this.target, key) : this.overlay.get(key as number);
+  }
+
+  private put(key: unknown, given: unknown): void {
+    const { journal, target } = this;
+    journal.checkOpen();
+    if (!isPrimitive(key)) throw keyError("a Map or Set in the state");
+    const stored = journal.viewBehind(given) ?? null;
+    const value = stored?.target ?? given;
+    const before = this.entry(key);
+    if (Object.is(valueOf(before), value) && before !== absent) return;
+    journal.growth?.inserted.push(value);
+    if (before instanceof Change && before.owner === journal && isPrimitive(value)) {
+      // A loop that counts makes one change.
+      journal.growth?.removed.push(before.value);
+      [before.value, before.stored] = [value, null];
+      return;
+    }
+    const change = new Change(journal, this, ChangeKind.set, key, value);
+    change.stored = stored;
+    change.isInsertion = before === absent;
+    if (before !== absent) journal.retire(before);
+    if (Array.isArray(target)) {
+      journal.record(change, this.array().set(key as number, change, before));
+      return this.noteHoles();
+    }
+    if (before === absent) journal.growth?.inserted.push(key);
+    journal.record(change, this.keyed().set(key, change, before));
+  }
+
+  private delete(key: unknown): boolean {
+    const { journal } = this;
+    journal.checkOpen();
+    const before = this.entry(key);
+    if (before === absent) return false;
+    journal.retire(before);
+    journal.growth?.removed.push(key);
+    journal.record(new Change(journal, this, ChangeKind.delete, key), this.keyed().delete(key));
+    return true;
+  }
+
+  private keyed(): KeyedOverlay {
+    return (this.overlay ?? this.cover(new KeyedOverlay(this.target))) as KeyedOverlay;
+  }
+
+  private array(): ArrayOverlay {
+    return (this.overlay ?? this.cover(new ArrayOverlay(this.target as unknown[]))) as ArrayOverlay;
+  }
+
+  private cover(overlay: KeyedOverlay | ArrayOverlay): KeyedOverlay | ArrayOverlay {
+    this.journal.draft.overlays.set(this.target, overlay);
+    return (this.overlay = overlay);
+  }
+
+  // --- arrays
+
+  private setLength(length: number): void {
+    const { journal } = this;
+    const array = this.array();
+    if (length >>> 0 !== length) throw new RangeError("Invalid array length");
+    if (length === array.length) return;
+    journal.record(
+      new Change(journal, this, ChangeKind.length, length),
+      length > array.length
+        ? array.extend(length)
+        : array.remove(length, array.length - length, journal.retire),
+    );
+    this.noteHoles();
+  }
+
+  /** On the proxy, these methods would make a change for every element that moves. */
+  private moveElements(name: "shift" | "unshift" | "splice", args: readonly unknown[]): unknown {
+    const { journal } = this;
+    journal.checkOpen();
+    const array = this.array();
+    const given = name === "splice" ? args : name === "shift" ? [0, 1] : [0, 0, ...args];
+    const [from, wanted] = [Math.trunc(Number(given[0])) || 0, Math.trunc(Number(given[1])) || 0];
+    const start = from < 0 ? Math.max(0, array.length + from) : Math.min(from, array.length);
+    const count = Math.min(given.length === 1 ? array.length : Math.max(0, wanted), array.length - start);
+    const items = given.slice(2);
+    const removed = Array.from({ length: count }, (_, at) => this.get(objectShell, String(start + at)));
+    const [end, excess] = [start + Math.min(count, items.length), Math.abs(count - items.length)];
+    if (count > items.length)
+      journal.record(
+        new Change(journal, this, ChangeKind.remove, end, excess),
+        array.remove(end, excess, journal.retire),
+      );
+    else if (count < items.length) {
+      journal.record(new Change(journal, this, ChangeKind.insert, end, excess), array.insert(end, excess));
+      for (let at = 0; at < excess; at++) journal.growth?.inserted.push(undefined);
+    }
+    for (const [at, item] of items.entries()) this.put(start + at, item);
+    return name === "splice" ? removed : name === "shift" ? removed[0] : array.length;
+  }
+
+  private noteHoles(): void {
+    const array = this.array();
+    if (array.holes > 0) (this.journal.holed ??= new Set()).add(array);
+  }
+
+  // --- maps and sets, whose own methods do not work on a proxy
+
+  private memberOfCollection(name: string | symbol): unknown {
+    const { target, handle } = this;
+    switch (name) {
+      case "size":
+        return this.keyed().size;
+      case "has":
+        return (key: unknown) => this.entry(key) !== absent;
+      case "delete":
+        return (key: unknown) => this.delete(key);
+      case "clear":
+        return () => this.clear();
+      case "keys":
+        return () => this.iterate((key) => key);
+      case "values":
+        return () => this.iterate((key) => this.valueAt(key));
+      case "entries":
+        return () => this.iterate((key) => [key, this.valueAt(key)]);
+      case Symbol.iterator:
+        return this.memberOfCollection(target instanceof Map ? "entries" : "values");
+      case "forEach":
+        return (visit: (value: unknown, key: unknown, whole: object) => void, self: unknown) => {
+          for (const key of this.keyed().keys()) visit.call(self, this.valueAt(key), key, handle);
+        };
+      case Symbol.toStringTag:
+      case "constructor":
+        rejectDeepComparison();
+        return Reflect.get(target, name);
+      case "__proto__":
+        return undefined;
+      default:
+        return target instanceof Map ? this.memberOfMap(name) : this.memberOfSet(name);
+    }
+  }
+
+  private memberOfMap(name: string | symbol): unknown {
+    switch (name) {
+      case "get":
+        return (key: unknown) => this.valueAt(key);
+      case "set":
+        return (key: unknown, value: unknown) => {
+          this.put(key, value);
+          return this.handle;
+        };
+      case "getOrInsert":
+      case "getOrInsertComputed":
+        return (key: unknown, value: unknown) => {
+          if (this.entry(key) === absent)
+            this.put(key, name === "getOrInsert" ? value : (value as (key: unknown) => unknown)(key));
+          return this.valueAt(key);
+        };
+      default:
+        return Reflect.get(this.target, name);
+    }
+  }
+
+  private memberOfSet(name: string | symbol): unknown {
+    if (name === "add")
+      return (key: unknown) => {
+        this.put(key, undefined);
+        return this.handle;
+      };
+    const member: unknown = Reflect.get(this.target, name);
+    if (typeof member !== "function" || !Object.hasOwn(Set.prototype, name)) return member;
+    // The other methods only read, and the elements are primitives.
+    return (...args: unknown[]): unknown =>
+      Reflect.apply(member, this.keyed().isChanged ? new Set(this.keyed().keys()) : this.target, args);
+  }
+
+  private valueAt(key: unknown): unknown {
+    if (this.target instanceof Set) return key;
+    const entry = this.entry(key);
+    return entry === absent ? undefined : this.journal.wrap(entry, this, key);
+  }
+
+  /** Like the iterator of a map, and unlike a generator, the result can be used further after a loop has left it. */
+  private iterate(elementOf: (key: unknown) => unknown): object {
+    const keys = this.keyed().keys();
+    const iterator = Object.create(iteratorPrototype) as Iterator<unknown>;
+    iterator.next = () => {
+      const next = keys.next();
+      if (next.done !== true) next.value = elementOf(next.value);
+      return next;
+    };
+    return iterator;
+  }
+
+  private clear(): void {
+    const { journal } = this;
+    journal.checkOpen();
+    const keyed = this.keyed();
+    if (keyed.size === 0) return;
+    if (journal.growth !== null)
+      for (const key of keyed.keys()) journal.growth.removed.push(key, valueOf(keyed.get(key)));
+    const undo = keyed.clear((cell) => (cell.isDead ||= cell.owner === journal));
+    journal.record(new Change(journal, this, ChangeKind.clear, null), undo);
+  }
+}
+
+const iteratorPrototype = Reflect.getPrototypeOf(Reflect.getPrototypeOf([].values()) as object);
+
+let allowsDeepComparison = false;
+
+/** Migration: runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
+export function withFormerComparison<Result>(work: () => Result): Result {
+  allowsDeepComparison = true;
+  try {
+    return work();
+  } finally {
+    allowsDeepComparison = false;
+  }
+}
+
+/**
+ * Node's deep comparisons do not see the entries behind a proxy, and no trap can show them. They read the tag or the constructor first. So do libraries that
+ * work, such as lodash, which only the stack tells apart.
+ */
+function rejectDeepComparison(): void {
+  if (allowsDeepComparison) return;
+  const limit: unknown = Reflect.get(Error, "stackTraceLimit");
+  Reflect.set(Error, "stackTraceLimit", 6);
+  const { stack } = new Error("");
+  Reflect.set(Error, "stackTraceLimit", limit);
+  if (String(stack).includes("node:internal/util/comparisons"))
+    throw new TypeError(
+      "isDeepStrictEqual and assert cannot see the entries of a Map or Set in the state; compare copies, such as new Map(state.prices)",
+    );
+}
+
+function isIndex(key: string): boolean {
+  const index = Number(key) >>> 0;
+  return String(index) === key && index !== 0xffff_ffff;
+}
+
+function rejectOperation(operation: string): never {
+  throw new TypeError(
+    `${operation} cannot be used on a machine's state, because a snapshot would not keep its effect`,
+  );
+}
