@@ -365,9 +365,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Loads a state machine from `defineMachine` that all replicas share, and applies their commands until you close it. The first call
-   * creates it with the initial state. Each call holds its own copy of the state in memory, so call it once for each name.
-   * @throws ClientError `invalid`, `no-quorum`, or `machine-stopped` if this code lacks the active version or a command in the log
+   * Loads a state machine from `defineMachine` that all replicas share, and applies their changes until you close it. The first call
+   * creates it with the initial state of the newest version. Each call holds its own copy of the state in memory, so call it once for each name.
+   * @throws ClientError `invalid`, `no-quorum`, or `machine-stopped` if the store has another machine, or one too old for this code
    */
   machine<State, Commands>(
     name: string,

@@ -4,7 +4,7 @@
 
 import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
 import { Client } from "./client.ts";
-import type { Observer } from "./coordination/coordinator.ts";
+import type { MemberReleases, Observer } from "./coordination/coordinator.ts";
 import { type ClientOptions, resolveSettings, type Settings } from "./settings.ts";
 
 /** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
@@ -73,13 +73,16 @@ export type HoldNotice = {
   readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
   /** When temporary replicas have resumed after a full stop, in the same unit. Another cluster may have run slots in between. */
   readonly resumedAtMs?: number | undefined;
+  /** Decides the format of shared machines. */
+  readonly releases?: MemberReleases;
 };
 
 /** Ends the holds that the notice makes invalid. */
 export function applyHoldNotice(
   client: Client,
-  { tokenFloor, hasYielded, hasLapsed, origin, resumedAtMs }: HoldNotice = {},
+  { tokenFloor, hasYielded, hasLapsed, origin, resumedAtMs, releases = "unknown" }: HoldNotice = {},
 ): void {
+  Client.coordinatorOf(client).memberReleases = releases;
   if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to another one");
   if (hasLapsed === true)
     Client.loseLeases(client, "this replica is cut off, and the others may continue without it");

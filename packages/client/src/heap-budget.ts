@@ -1,24 +1,30 @@
 /**
  * The client's memory budget. Each thing that a program can make a client keep is charged an estimate of its size on the heap.
+ *
+ * Maps and machines are *data*: all replicas hold the same, so all are full together. Holds, schedules and calls are *work*. They have a
+ * reserve that data cannot take, and share the rest.
  */
 
 import { getHeapStatistics } from "node:v8";
 import { resourceLimits } from "node:worker_threads";
 import { ClientError } from "./client-error.ts";
 
-/** The bytes that the clients of one heap may use, and have used. */
-export type HeapPool = { readonly limitBytes: number; usedBytes: number };
+/** The bytes that the clients of one heap may use, and have used for work and for data. */
+export type HeapPool = { readonly limitBytes: number; work: number; data: number };
 
 const mebibyte = 2 ** 20;
 /** V8's own choice of a young generation is at most this, and less than a third of the heap. */
 const youngBytesMax = 192 * mebibyte;
 
+/** The reserve for work, as a share of the limit. It comes on top while data have taken the limit. */
+const reserveShare = 1 / 4;
+
 /** The other half is for the application, and for garbage. */
-export const threadPool: HeapPool = { limitBytes: oldGenerationBytes() / 2, usedBytes: 0 };
+export const threadPool: HeapPool = { limitBytes: oldGenerationBytes() / 2, work: 0, data: 0 };
 
 /** A simulation must depend neither on the heap of its process nor on the clients of other simulations. */
 export function simulatedPool(): HeapPool {
-  return { limitBytes: 2048 * mebibyte, usedBytes: 0 };
+  return { limitBytes: 2048 * mebibyte, work: 0, data: 0 };
 }
 
 /** Lasting objects must fit into the old generation. V8 reports only the sum of both: 320 MiB for an old generation of 128. */
@@ -41,21 +47,36 @@ function flagValue(name: string): number {
   return Number([...flags.matchAll(new RegExp(`--${name}="?(\\d+)`, "g"))].at(-1)?.[1] ?? 0);
 }
 
-/** One client's part of a pool. The client's end gives all of it back. */
+/** One client's part of a pool, for work or for data. The client's end gives all of it back. */
 export class HeapBudget {
   usedBytes = 0;
   private pool: HeapPool;
+  private readonly kind: "work" | "data";
 
-  constructor(pool: HeapPool, lifetime: AbortSignal) {
+  constructor(pool: HeapPool, lifetime: AbortSignal, kind: "work" | "data" = "work") {
     this.pool = pool;
+    this.kind = kind;
     lifetime.addEventListener("abort", () => {
-      pool.usedBytes -= this.usedBytes;
-      this.pool = { limitBytes: pool.limitBytes, usedBytes: this.usedBytes };
+      pool[kind] -= this.usedBytes;
+      this.pool = { limitBytes: pool.limitBytes, work: 0, data: 0, [kind]: this.usedBytes };
     });
   }
 
+  get limitBytes(): number {
+    return this.pool.limitBytes;
+  }
+
+  /** Negative in an overdraft. */
+  get roomBytes(): number {
+    const { limitBytes, work, data } = this.pool;
+    const reserveBytes = reserveShare * limitBytes;
+    return this.kind === "work"
+      ? Math.max(reserveBytes, limitBytes - data) - work
+      : limitBytes - data - Math.max(0, work - reserveBytes);
+  }
+
   hasRoom(bytes: number): boolean {
-    return this.pool.usedBytes + bytes <= this.pool.limitBytes;
+    return bytes <= this.roomBytes;
   }
 
   /** Charges the bytes for `what`, such as "a lock". Throws ClientError `busy`, or `code`, if they do not fit. */
@@ -72,7 +93,7 @@ export class HeapBudget {
   /** Charges bytes that cannot be rejected. A negative number gives bytes back. */
   add(bytes: number): void {
     this.usedBytes += bytes;
-    this.pool.usedBytes += bytes;
+    this.pool[this.kind] += bytes;
   }
 
   /** Whether the bytes fit if the pool may exceed its limit by a share of it. */

@@ -1,5 +1,5 @@
 /**
- * The log entry of a shared machine: the commands that one proposer has written together.
+ * The log entry of a shared machine in format 1, which release 0.7.0 writes: the inputs of the commands that one proposer has written together.
  *
  * ```
  *  batch  format, proposer, serial number, time, flag (the state is full), commands as in `machine-format.ts`
@@ -10,7 +10,8 @@ import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { addedBytes, type Changes, grownBytes } from "./growth.ts";
 import { checkFormat, type LoggedCommand, readCommand } from "./machine-format.ts";
-import { encodeOutcomes, type MachineOutcome, type MachineRunner } from "./machine-runner.ts";
+import { encodeOutcomes, type MachineOutcome } from "./machine-outcome.ts";
+import type { MachineRunner } from "./machine-runner.ts";
 
 const format = 1;
 

@@ -21,8 +21,9 @@ export const ledgerBytesMax = 64 * 1024 * 1024;
 
 const rowOverheadBytes = 16;
 /** The objects of a row, and its places in the map and the queue. */
-const rowHeapBytes = 400;
+export const rowHeapBytes = 400;
 const rowsPerBlock = 4096;
+const blockBytesMax = 512 * 1024;
 
 /** The outcome of a command with an ID, or the outcomes of a proposer's latest batch. */
 export type LedgerRow = {
@@ -41,6 +42,7 @@ export class CommandLedger {
   /** The index of the latest command, for a log that does not number its commands. */
   index = 0;
   private bytes = 0;
+  private batchBytes = 0;
   private readonly ids = new Map<string, LedgerRow>();
   /** The rows of `ids` from `oldest` on, by age. A Map finds its first entry slowly after many deletions. */
   private queue: LedgerRow[] = [];
@@ -49,30 +51,40 @@ export class CommandLedger {
   private readonly batches = new Map<string, LedgerRow>();
 
   /** Reverses {@link encode}. @throws FormatError */
-  static decode([first, ...blocks]: readonly Uint8Array[]): CommandLedger {
+  static decode(blocks: readonly Uint8Array[]): CommandLedger {
     const ledger = new CommandLedger();
-    if (first === undefined) return ledger;
-    const reader = new ByteReader(first);
-    ledger.nowMs = reader.varint();
-    ledger.index = reader.varint();
-    for (const block of blocks)
-      for (reader.open(block); reader.remaining > 0;) {
-        const [isBatch, key, atMs, check] = [
-          reader.flag(),
-          reader.exactText(),
-          reader.varint(),
-          reader.varint(),
-        ];
-        const row = { key, atMs, check, outcome: new Uint8Array(reader.block()) };
-        if (isBatch) ledger.batches.set(key, row);
-        else ledger.add(row);
-      }
+    for (const [at, block] of blocks.entries()) ledger.readBlock(block, at === 0);
     return ledger;
+  }
+
+  /** One step of {@link decode}. @throws FormatError, and has then changed nothing */
+  readBlock(block: Uint8Array, isFirst: boolean): void {
+    const reader = new ByteReader(block);
+    if (isFirst) return void ([this.nowMs, this.index] = [reader.varint(), reader.varint()]);
+    const rows: (readonly [boolean, LedgerRow])[] = [];
+    while (reader.remaining > 0) {
+      const [isBatch, key, atMs, check] = [
+        reader.flag(),
+        reader.exactText(),
+        reader.varint(),
+        reader.varint(),
+      ];
+      rows.push([isBatch, { key, atMs, check, outcome: new Uint8Array(reader.block()) }]);
+    }
+    for (const [isBatch, row] of rows)
+      if (isBatch) this.addBatch(row);
+      else this.add(row);
   }
 
   /** An estimate of the memory for the IDs and their outcomes. */
   get heapBytes(): number {
-    return this.bytes + this.ids.size * rowHeapBytes;
+    return this.bytes + this.batchBytes + (this.ids.size + this.batches.size) * rowHeapBytes;
+  }
+
+  /** Whether {@link advance} to this time would forget an ID. */
+  hasExpiredIds(stampMs: number): boolean {
+    const first = this.queue[this.oldest];
+    return first !== undefined && isExpired(first, stampMs);
   }
 
   /** Moves the clock forward to a proposer's time, and forgets old outcomes. */
@@ -89,12 +101,14 @@ export class CommandLedger {
     }
     for (const row of this.batches.values()) {
       if (!isExpired(row, stampMs)) break;
-      this.batches.delete(row.key);
+      this.removeBatch(row.key);
     }
   }
 
-  find(id: string): LedgerRow | undefined {
-    return this.ids.get(id);
+  /** The row of an ID, unless {@link advance} to this time would forget it. */
+  find(id: string, stampMs = this.nowMs): LedgerRow | undefined {
+    const row = this.ids.get(id);
+    return row !== undefined && isExpired(row, stampMs) ? undefined : row;
   }
 
   /** Records the outcome of an ID that has none. */
@@ -104,12 +118,11 @@ export class CommandLedger {
 
   /** Whether a command with this ID may be proposed at this time. Error texts differ between engines, so the log must not depend on it. */
   hasRoom(id: string, stampMs: number, hasMemory = true): boolean {
-    const first = this.queue[this.oldest];
     return (
       (hasMemory && this.bytes < ledgerBytesMax) ||
       this.ids.has(id) ||
-      first === undefined ||
-      isExpired(first, stampMs)
+      this.ids.size === 0 ||
+      this.hasExpiredIds(stampMs)
     );
   }
 
@@ -118,14 +131,24 @@ export class CommandLedger {
   }
 
   recordBatch(proposer: string, serial: number, outcomes: Uint8Array): void {
-    this.batches.delete(proposer);
-    this.batches.set(proposer, { key: proposer, atMs: this.nowMs, check: serial, outcome: outcomes });
+    this.addBatch({ key: proposer, atMs: this.nowMs, check: serial, outcome: outcomes });
   }
 
   /** Returns the ledger as it is now, in blocks that are not empty and take about a millisecond each. */
   encode(): Generator<Uint8Array, void, undefined> {
     const first = new ByteWriter().varint(this.nowMs).varint(this.index).copy();
     return encodeRows(first, this.queue.slice(this.oldest), [...this.batches.values()]);
+  }
+
+  private addBatch(row: LedgerRow): void {
+    this.removeBatch(row.key);
+    this.batches.set(row.key, row);
+    this.batchBytes += sizeOf(row);
+  }
+
+  private removeBatch(proposer: string): void {
+    const row = this.batches.get(proposer);
+    if (row !== undefined && this.batches.delete(proposer)) this.batchBytes -= sizeOf(row);
   }
 
   private add(row: LedgerRow): void {
@@ -162,15 +185,17 @@ function* encodeRows(
 ): Generator<Uint8Array, void, undefined> {
   yield first;
   for (const rows of [ids, batches])
-    for (let at = 0; at < rows.length; at += rowsPerBlock) {
+    for (let at = 0; at < rows.length;) {
       const writer = new ByteWriter();
-      for (const { key, atMs, check, outcome } of rows.slice(at, at + rowsPerBlock))
+      for (const end = Math.min(rows.length, at + rowsPerBlock); at < end && writer.length < blockBytesMax;) {
+        const { key, atMs, check, outcome } = rows[at++] as LedgerRow;
         writer
           .flag(rows === batches)
           .text(key)
           .varint(atMs)
           .varint(check)
           .block(outcome);
+      }
       yield writer.detach();
     }
 }

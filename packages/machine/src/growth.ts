@@ -1,6 +1,6 @@
 /**
- * Estimates by how many bytes a command has changed the size of the state. All replicas must get the same number, so the rules are part
- * of the log's format.
+ * Estimates by how many bytes a command has changed the size of the state. In a log of inputs, all replicas must get the same number, so
+ * the rules are part of that format.
  */
 
 import { type Contents, contentsOf, isLeaf } from "./value-codec.ts";

@@ -3,6 +3,9 @@
  */
 
 export { type AppliedBatch, applyBatch, type Batch, decodeBatch, encodeBatch } from "./batch.ts";
+export { ChangeBatch, changesBytesMax, queryWithFields, resultBytesMax } from "./change-batch.ts";
+export { type DecodedEntry, decodeChangeEntry, encodeChangeEntry } from "./change-entry.ts";
+export { ChangeState, type CheckpointReader } from "./change-state.ts";
 export {
   CommandLedger,
   clockSkewMsMax,
@@ -11,15 +14,12 @@ export {
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
 export { isInCommand } from "./command-scope.ts";
+export { type Field, fieldsOf } from "./initial-fields.ts";
+export { reviveError } from "./logged-error.ts";
 export { decodeEntry, encodeCommand, encodeEntry } from "./machine-format.ts";
-export {
-  createStateMachine,
-  decodeOutcomes,
-  type MachineOutcome,
-  MachineRunner,
-  messageOf,
-} from "./machine-runner.ts";
-export { Digest, type Migration } from "./migration.ts";
+export { decodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";
+export { createStateMachine, MachineRunner } from "./machine-runner.ts";
+export { Digest, Migration, stepSizeMax } from "./migration.ts";
 export { MigrationQueue } from "./migration-queue.ts";
 export type {
   Command,

@@ -95,12 +95,13 @@ export function encodeCommand({ name, input, id = "" }: LoggedCommand): Uint8Arr
 }
 
 /** @throws FormatError */
-export function readCommand(reader: ByteReader): LoggedCommand {
+export function readCommand(reader: ByteReader): LoggedCommand & { readonly inputBytes: Uint8Array } {
   const [id, bytes] = [reader.exactText(), reader.block()];
   const call = new ByteReader(bytes);
-  const [name, input] = [call.exactText(), readValue(call)];
+  const name = call.exactText();
+  const [inputBytes, input] = [bytes.subarray(call.position), readValue(call)];
   call.finish();
-  return { name, input, id: id === "" ? undefined : id, check: id === "" ? 0 : crc32c(bytes) };
+  return { name, input, inputBytes, id: id === "" ? undefined : id, check: id === "" ? 0 : crc32c(bytes) };
 }
 
 /** The chunks that precede the state in a snapshot. */
@@ -126,6 +127,9 @@ function decodeState(bytes: Uint8Array): VersionedState {
 
 /** Encodes a state or a snapshot in chunks, as it was when the encoder was created. */
 export class StateEncoder {
+  /** The size of the chunks so far, and the memory for their values. */
+  bytes = 0;
+  heapBytes = 0;
   private readonly writer = new ByteWriter();
   /** Null when it is done. */
   private encoder: Encoder | null;
@@ -148,7 +152,9 @@ export class StateEncoder {
   /** The next chunk, of about `size` elements; null at the end. @throws UnsupportedValueError */
   next(size: number): Uint8Array | null {
     if (this.encoder === null) return null;
-    if (this.encoder.writeContents(size)) this.close();
+    const isDone = this.encoder.writeContents(size);
+    [this.bytes, this.heapBytes] = [this.bytes + this.writer.length, this.encoder.heapBytes];
+    if (isDone) this.close();
     const chunk = this.writer.copy();
     this.writer.reset();
     return chunk;
@@ -173,6 +179,10 @@ export class StateDecoder {
   private readonly reader = new ByteReader();
   private readonly decoder = new Decoder(this.reader);
   private decoded: DecodedState | null = null;
+  private readonly ledger = new CommandLedger();
+  /** How many blocks of the ledger were read; null before and after them. */
+  private blocks: number | null = null;
+  private hasLedger = false;
 
   constructor(kind: "state" | "snapshot") {
     this.kind = kind;
@@ -210,15 +220,8 @@ export class StateDecoder {
   private readRoot(): DecodedState {
     const { reader } = this;
     let changeCount = 0;
-    const blocks: Uint8Array[] = [];
     if (this.kind === "snapshot") {
-      if (startsWith(this.pending.view(), ledgerMagic)) {
-        reader.view(ledgerMagic.length);
-        for (let block = reader.block(); block.length > 0; block = reader.block()) blocks.push(block);
-      } else if (!startsWith(this.pending.view(), magic))
-        throw new FormatError(
-          "the data were not written by a machine from defineMachine; use another data directory",
-        );
+      this.readLedger();
       reader.view(magic.length);
       checkFormat(reader, "snapshot");
       changeCount = reader.varint();
@@ -227,15 +230,35 @@ export class StateDecoder {
     const value = this.decoder.read();
     if (typeof value !== "object" || value === null)
       throw new FormatError("a machine's state is not an object");
-    return { state: { version, value }, changeCount, ledger: CommandLedger.decode(blocks) };
+    return { state: { version, value }, changeCount, ledger: this.ledger };
+  }
+
+  private readLedger(): void {
+    const { reader, decoder } = this;
+    if (!this.hasLedger) {
+      this.hasLedger = startsWith(this.pending.view(), ledgerMagic);
+      if (!this.hasLedger && !startsWith(this.pending.view(), magic))
+        throw new FormatError(
+          "the data were not written by a machine from defineMachine; use another data directory",
+        );
+      if (!this.hasLedger) return;
+      reader.view(ledgerMagic.length);
+      [this.blocks, decoder.position] = [0, reader.position];
+    }
+    while (this.blocks !== null) {
+      const block = reader.block();
+      if (block.length === 0) this.blocks = null;
+      else this.ledger.readBlock(block, this.blocks++ === 0);
+      decoder.position = reader.position;
+    }
   }
 }
 
 /** @throws FormatError */
-export function checkFormat(reader: ByteReader, what: string): void {
+export function checkFormat(reader: ByteReader, what: string, expected = format): void {
   const found = reader.varint();
-  if (found !== format)
+  if (found !== expected)
     throw new FormatError(
-      `the machine's ${what} has format ${found}, but this release of Quorate supports only ${format}`,
+      `the machine's ${what} has format ${found}, but this release of Quorate supports only ${expected}`,
     );
 }

@@ -15,12 +15,19 @@ export function identityOf(machine: MachineVersion): string {
   const [{ version, origin }] = versionsOf(machine);
   const fields =
     "initial" in origin && classOf(origin.initial) === "Object" ? Object.keys(origin.initial) : [];
-  const hashes = fields.map(
-    (field) => `.${crc32(encodeText(field)).toString(36).padStart(3, "0").slice(-3)}`,
-  );
+  const hashes = fields.map(hashOf);
   const name = machine.name ?? "";
   const count = Math.floor((lengthMax - `${version}  ${name}`.length) / 4);
   return `${version} ${hashes.sort().slice(0, count).join("")} ${name}`;
+}
+
+/** Whether an identity names a property of the initial state. */
+export function listsField(identity: string, field: string): boolean {
+  return identity.split(" ")[1]?.includes(hashOf(field)) === true;
+}
+
+function hashOf(field: string): string {
+  return `.${crc32(encodeText(field)).toString(36).padStart(3, "0").slice(-3)}`;
 }
 
 /** A machine from `defineDiskMachine` has the version 0. */

@@ -8,6 +8,7 @@
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
+import { ChangeState, type CheckpointReader, checkpointReader } from "./change-state.ts";
 import { claimOf, encodeClaim } from "./command-claim.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import {
@@ -30,27 +31,23 @@ import {
   type VersionedState,
 } from "./machine-format.ts";
 import { identityOf } from "./machine-identity.ts";
+import {
+  decodeOutcomes,
+  encodeOutcomes,
+  type MachineOutcome,
+  messageOf,
+  withoutCause,
+} from "./machine-outcome.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
-import type { Command, ResultCodec, SnapshotReader, SnapshotWriter, StateMachine } from "./state-machine.ts";
+import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "./state-machine.ts";
+import { StateReaders } from "./state-readers.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
 import { withFormerComparison } from "./view.ts";
 
-/** The result of an entry. It must not depend on versions that are not active, which only some members have. */
-export type MachineOutcome =
-  /** `isRepeat`: an earlier command with the same ID has returned it. */
-  | { readonly kind: "returned"; readonly value: unknown; readonly isRepeat?: true }
-  /** Nothing has changed: the ID belongs to another command, the state is full, or the command has read a time that its entry lacks. */
-  | { readonly kind: "rejected"; readonly reason: "id-reused" | "full" | "needs-time" }
-  /** `cause` is what was thrown. Sessions do not store it. */
-  | { readonly kind: "threw"; readonly message: string; readonly cause?: unknown }
-  /** The active version has no such command. */
-  | { readonly kind: "unknown"; readonly version: number };
-
 type SwitchRequest = Extract<MachineRequest, { kind: "switch" }>;
 
 const initialBytesMax = 64 * 1024;
-const messageLengthMax = 1000;
 
 /** The member cannot continue with its present code. */
 class MachineVersionError extends Error {
@@ -62,32 +59,6 @@ const outcomeCodec: ResultCodec<MachineOutcome> = {
   encode: (outcome) => writeValue(new ByteWriter(), "the result", withoutCause(outcome)).copy(),
   decode: (bytes) => readValue(new ByteReader(bytes)) as MachineOutcome,
 };
-
-function withoutCause(outcome: MachineOutcome): MachineOutcome {
-  return outcome.kind === "threw" ? { kind: outcome.kind, message: outcome.message } : outcome;
-}
-
-/** The ledger's form of outcomes: for each, whether it was returned, and then the value or the whole outcome. */
-export function encodeOutcomes(outcomes: readonly MachineOutcome[]): Uint8Array {
-  const writer = new ByteWriter();
-  for (const outcome of outcomes) {
-    const isReturned = outcome.kind === "returned";
-    writeValue(writer.flag(isReturned), "the result", isReturned ? outcome.value : withoutCause(outcome));
-  }
-  return writer.copy();
-}
-
-/** Reverses {@link encodeOutcomes}. */
-export function decodeOutcomes(bytes: Uint8Array): MachineOutcome[] {
-  const outcomes: MachineOutcome[] = [];
-  for (const reader = new ByteReader(bytes); reader.remaining > 0;)
-    outcomes.push(
-      reader.flag()
-        ? { kind: "returned", value: readValue(reader), isRepeat: true }
-        : (readValue(reader) as MachineOutcome),
-    );
-  return outcomes;
-}
 
 /** The contexts without a time whose `nowMs` a command has read. */
 const needingTime = new WeakSet<object>();
@@ -123,18 +94,16 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   /** How many commands and switches the cluster has applied. It identifies the state on which a migration was tried. */
   private changeCount = 0;
   private readonly firstStepSize: number;
-  /** The migrations of the present state, complete or not, by version. */
-  private readonly migrations = new Map<number, Migration>();
+  private readonly readers: StateReaders;
   /** The migration for the switch entry that is partly applied. */
   private switching: Migration | null = null;
-  /** The encoders of snapshots and migrations that may still read the state as it was. */
-  private encoders: readonly StateEncoder[] = [];
 
   /** A simulation passes a small `firstStepSize`, in elements. @throws MemberError `invalid` */
   constructor(machine: MachineVersion, firstStepSize = stepSizeMax) {
     if (!isMachine(machine)) throw definiteError("invalid", "machine must be what defineMachine() returns");
     this.machine = machine;
     this.firstStepSize = firstStepSize;
+    this.readers = new StateReaders(firstStepSize);
     this.versions = versionsOf(machine);
     const [{ version, origin }] = this.versions;
     const value = "initial" in origin ? origin.initial : {};
@@ -185,13 +154,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   /** The migration of the present state. The caller must run it to its end, and must not change its result. */
   migrationTo(machine: MachineVersion): Migration {
-    let migration = this.migrations.get(machine.version);
-    if (migration === undefined || migration.hasFailed) {
-      migration = new Migration(this.state, this.changeCount, machine, this.firstStepSize);
-      this.migrations.set(machine.version, migration);
-      this.track(migration.source);
-    }
-    return migration;
+    return this.readers.migrationOf(this.state, this.changeCount, machine);
   }
 
   apply(commands: readonly Command[]): readonly MachineOutcome[] {
@@ -259,29 +222,17 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     decodeEntry(command);
   }
 
-  snapshot(): SnapshotReader {
-    const { ledger, state } = this.snapshotParts();
-    return { next: () => ledger.next().value ?? state.next(), close: () => state.close() };
-  }
-
-  /** The two parts of a snapshot. Only the state is the same on all engines, because the ledger has the texts of errors. */
-  snapshotParts(): { readonly ledger: Iterator<Uint8Array, void>; readonly state: SnapshotReader } {
+  snapshot(): CheckpointReader {
     const encoder = new StateEncoder(this.state, "the state", this.changeCount);
-    const nextSize = stepSizes(this.firstStepSize);
-    this.track(encoder);
-    return {
-      ledger: this.ledger.nowMs === 0 ? [].values() : frameLedger(this.ledger.encode()),
-      state: { next: () => encoder.next(nextSize()), close: () => encoder.close() },
-    };
+    this.readers.track(encoder);
+    const ledger = this.ledger.nowMs === 0 ? [].values() : frameLedger(this.ledger.encode());
+    return checkpointReader(ledger, encoder, stepSizes(this.firstStepSize));
   }
 
-  /** Returns a runner that has the result of a completed migration. It shares memory with this one, and is only for a snapshot. */
-  withMigrated(migration: Migration): MachineRunner {
-    const runner = new MachineRunner(this.machine, this.firstStepSize);
-    runner.adopt(migration.finish().state);
-    runner.changeCount = this.changeCount + 1;
-    runner.ledger = this.ledger;
-    return runner;
+  /** The present state and ledger, as the first checkpoint of a log of changes. */
+  convert(fields: readonly string[]): CheckpointReader {
+    const converted = new ChangeState(this.state.value, fields, this.ledger);
+    return converted.checkpoint((encoder) => this.readers.track(encoder));
   }
 
   restore(): SnapshotWriter {
@@ -315,7 +266,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       const value = runCommand(
         this.state.value,
         (state) => (commands as MachineCommands<never>)[name]?.(state, input as never, context),
-        this.beforeChange,
+        this.readers.beforeChange,
         (changes) => {
           isFull = accepts?.(changes) === false;
           if (isFull || needingTime.has(context)) throw new Error("the command is undone");
@@ -329,14 +280,6 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         : { kind: "threw", message: messageOf(cause), cause };
     }
   }
-
-  private track(encoder: StateEncoder): void {
-    this.encoders = [...this.encoders.filter(({ isDone }) => !isDone), encoder];
-  }
-
-  private readonly beforeChange = (value: object): void => {
-    for (const encoder of this.encoders) encoder.preserve(value);
-  };
 
   /** Does one step of a switch, and returns whether it is complete. Until then nothing changes. */
   private switchTo(request: SwitchRequest, from: VersionedState, index: number): boolean {
@@ -371,15 +314,14 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   private noteChange(): void {
     this.changeCount++;
-    if (this.migrations.size > 0) this.migrations.clear();
+    this.readers.forgetMigrations();
   }
 
   private adopt(state: VersionedState): void {
     this.codeOf(state.version);
-    // The former value never changes again.
-    if (state.value !== this.state.value) this.encoders = [];
+    if (state.value !== this.state.value) this.readers.forgetEncoders();
     this.state = state;
-    this.migrations.clear();
+    this.readers.forgetMigrations();
     this.switching = null;
   }
 
@@ -397,15 +339,6 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         ? `the data belong to version ${version} of the machine, but this member's code begins at version ${oldest}; deploy code that still has version ${version} and upgrades from it`
         : `the cluster has switched to version ${version} of the machine, but this member's code ends at version ${this.machine.version}; deploy the newer code, because a switch cannot be rolled back`,
     );
-  }
-}
-
-/** The text of whatever was thrown. Never throws. */
-export function messageOf(error: unknown): string {
-  try {
-    return String(error instanceof Error ? error.message : error).slice(0, messageLengthMax);
-  } catch {
-    return "a value that is not an Error was thrown";
   }
 }
 

@@ -5,7 +5,6 @@
 import type { Clock } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { MachineVersion } from "./define-machine.ts";
-import type { MachineRunner } from "./machine-runner.ts";
 import type { Migration } from "./migration.ts";
 
 const iterationMs = 5;
@@ -13,16 +12,18 @@ const iterationMs = 5;
 /** The member or replica that needs the migrations. */
 type MigrationOwner = { readonly isRunning: () => boolean; readonly nextIteration: () => Promise<void> };
 
+type Migratable = { migrationTo(machine: MachineVersion): Migration };
+
 /** Runs one migration at a time, because each holds copies of the state. All callers that wait for the next one share it. */
 export class MigrationQueue {
   private readonly owner: MigrationOwner;
-  private readonly runner: MachineRunner;
+  private readonly runner: Migratable;
   private readonly clock: Clock;
   /** By version. */
   private readonly waiting = new Map<number, Promise<Migration>>();
   private last: Promise<unknown> = Promise.resolve();
 
-  constructor(owner: MigrationOwner, runner: MachineRunner, clock: Clock) {
+  constructor(owner: MigrationOwner, runner: Migratable, clock: Clock) {
     this.owner = owner;
     this.runner = runner;
     this.clock = clock;

@@ -34,8 +34,10 @@ export function migrationsOf(from: number, machine: MachineVersion): readonly Mi
   );
 }
 
-/** A migrated state and its digest. Without any `migrate`, the state shares its value with the original. */
-export type Migrated = { readonly state: VersionedState; readonly digest: string };
+/** A migrated state, its digest, and its sizes when encoded and in memory. Without any `migrate`, the state shares its value with the original. */
+export type Migrated = Measures & { readonly state: VersionedState };
+
+type Measures = { readonly digest: string; readonly bytes: number; readonly heapBytes: number };
 
 type Steps<Result> = Generator<void, Result, undefined>;
 
@@ -88,7 +90,7 @@ export class Migration {
   }
 
   private *run(state: VersionedState, migrations: readonly Migrate[]): Steps<Migrated> {
-    if (migrations.length === 0) return { state, digest: yield* this.pipe(this.source, null) };
+    if (migrations.length === 0) return { state, ...(yield* this.pipe(this.source, null)) };
     let copy = yield* this.copy(this.source);
     for (const migrate of migrations) {
       const value = yield* this.call(migrate, copy.state.value);
@@ -120,19 +122,18 @@ export class Migration {
 
   private *copy(encoder: StateEncoder): Steps<Migrated> {
     const decoder = new StateDecoder("state");
-    const digest = yield* this.pipe(encoder, decoder);
-    return { state: decoder.finish().state, digest };
+    const measures = yield* this.pipe(encoder, decoder);
+    return { state: decoder.finish().state, ...measures };
   }
 
-  /** Returns the digest of the bytes. */
-  private *pipe(encoder: StateEncoder, decoder: StateDecoder | null): Steps<string> {
+  private *pipe(encoder: StateEncoder, decoder: StateDecoder | null): Steps<Measures> {
     const digest = new Digest();
     for (let chunk = encoder.next(this.nextSize()); chunk !== null; chunk = encoder.next(this.nextSize())) {
       digest.add(chunk);
       decoder?.write(chunk);
       yield;
     }
-    return digest.text;
+    return { digest: digest.text, bytes: encoder.bytes, heapBytes: encoder.heapBytes };
   }
 }
 

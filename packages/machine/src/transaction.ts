@@ -33,14 +33,16 @@ export function runCommand<Result>(
   const transaction = new Transaction(draftOf(state), check !== undefined);
   try {
     const returned = insideCommand(() => transaction.run(command));
-    const result = copyValue("the result", returned, transaction.rules);
+    // A command that has failed for an object of another realm must fail in each replay.
+    const rules = { ...transaction.rules, isOwnRealm: true };
+    const result = copyValue("the result", returned, rules);
     const changes = transaction.finish();
     const kept: object[] = [];
     const keptAt = (value: object): number | undefined =>
       transaction.viewOf(value) === undefined ? undefined : kept.push(value) - 1;
     const adding = changes.filter((change) => change.addsObject);
     const copies =
-      adding.length === 0 ? [] : copyValues(adding.map(namedValueOf), { ...transaction.rules, keptAt }, kept);
+      adding.length === 0 ? [] : copyValues(adding.map(namedValueOf), { ...rules, keptAt }, kept);
     check?.(transaction.growth());
     for (const [at, change] of adding.entries()) change.value = copies[at];
     for (const { view, kind, key, value } of changes) {
@@ -55,7 +57,12 @@ export function runCommand<Result>(
 
 /** Returns a copy of the result of `query`. Whatever it changes, for example by sorting an array, is discarded. */
 export function runQuery<Result>(state: object, query: (state: never) => Result): Result {
-  const transaction = new Transaction(draftOf(state), false);
+  return queryDraft(draftOf(state), query);
+}
+
+/** {@link runQuery} on a draft, which then has the query's changes. */
+export function queryDraft<Result>(draft: Draft, query: (state: never) => Result): Result {
+  const transaction = new Transaction(draft, false);
   try {
     return copyValue("the result", transaction.run(query), transaction.rules);
   } finally {
@@ -85,6 +92,10 @@ export class Transaction {
     this.draft = draft;
     this.journal = new Journal(draft, tracksGrowth);
     this.rules = { unwrap: this.unwrap, changed: this.changed };
+  }
+
+  get state(): object {
+    return this.draft.state;
   }
 
   /** The result may hold proxies, so it must be read with {@link rules}. */

@@ -9,6 +9,8 @@
 
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
+import { classOf } from "./define-machine.ts";
+import { entryHeapBytes, objectHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
 import { readText, writeShortAscii } from "./short-text.ts";
 
 /** Stored in logs and snapshots: never renumber. */
@@ -57,6 +59,8 @@ export type CopyRules = {
   readonly keptAt?: (value: object) => number | undefined;
   /** The contents of an (unwrapped) object, if they are not those that it has. */
   readonly changed?: (value: object) => Contents | undefined;
+  /** Whether objects must have this realm's own prototypes. */
+  readonly isOwnRealm?: boolean;
 };
 
 /** Appends a value. @throws UnsupportedValueError */
@@ -172,6 +176,8 @@ const noParent = -1;
 
 /** Writes values as they were when it was created, provided that it gets {@link preserve} before each change. */
 export class Encoder {
+  /** The memory that a copy of what is written so far takes. */
+  heapBytes = 0;
   private readonly writer: ByteWriter;
   private readonly rules: CopyRules;
   private readonly numbers = new Map<object, number>();
@@ -204,6 +210,13 @@ export class Encoder {
     return false;
   }
 
+  /** Writes all elements. Returns false as soon as the writer has more than `bytesMax`. @throws UnsupportedValueError */
+  writeAll(bytesMax: number): boolean {
+    while (this.writer.length <= bytesMax)
+      if (this.writeContents(1024)) return this.writer.length <= bytesMax;
+    return false;
+  }
+
   /** Takes a shallow copy of an object that is about to change, unless it has one or needs none. */
   preserve(value: object): void {
     if (this.contents.values === value) this.contents = copyContents(value);
@@ -226,10 +239,12 @@ export class Encoder {
     const { keys, values } = this.contents;
     const at = this.at++;
     const value = values[at];
+    const container = this.objects[this.current] as object;
+    this.heapBytes += entryHeapBytes(container, keys?.[at], values.length) + primitiveHeapBytes(value);
     if (keys !== null) {
       this.writeKey(keys[at]);
       this.write(value, keys[at]);
-    } else if (this.objects[this.current] instanceof Set) this.writeKey(value);
+    } else if (container instanceof Set) this.writeKey(value);
     else if (at in values) this.write(value, at);
     else throw new UnsupportedValueError(this.pathTo(this.current, at), "a hole in an array");
   }
@@ -253,7 +268,8 @@ export class Encoder {
       writer.u8(Tag.reference).varint(number);
       return;
     }
-    const tag = tagOf(value);
+    let [own, tag] = [value, tagOf(value)];
+    if (tag === null && rules.isOwnRealm !== true) tag = tagOf((own = adopt(value)));
     if (tag === null)
       throw new UnsupportedValueError(
         this.pathTo(this.current, key),
@@ -261,13 +277,17 @@ export class Encoder {
       );
     numbers.set(value, numbers.size);
     writer.u8(tag);
-    this.objects.push(value);
+    this.heapBytes += heapBytesByTag[tag] ?? 0;
+    this.objects.push(own);
     this.parents.push(this.current);
     this.names.push(key);
     if (tag !== Tag.date && tag !== Tag.bytes) return;
-    const leaf = this.replacementOf(value)?.values[0] ?? value;
+    const leaf = this.replacementOf(value)?.values[0] ?? own;
     if (tag === Tag.date) writeNumber(writer, (leaf as Date).getTime());
-    else writer.block(leaf as Uint8Array);
+    else {
+      writer.block(leaf as Uint8Array);
+      this.heapBytes += (leaf as Uint8Array).length;
+    }
   }
 
   private replacementOf(value: object): Contents | undefined {
@@ -321,6 +341,36 @@ const tagsByPrototype = new Map<unknown, number>([
   [Set.prototype, Tag.set],
   [Date.prototype, Tag.date],
 ]);
+
+const heapBytesByTag: Readonly<Record<number, number>> = {
+  [Tag.object]: objectHeapBytes.plain,
+  [Tag.bareObject]: objectHeapBytes.bare,
+  [Tag.array]: objectHeapBytes.array,
+  [Tag.map]: objectHeapBytes.map,
+  [Tag.set]: objectHeapBytes.set,
+  [Tag.date]: objectHeapBytes.date,
+  [Tag.bytes]: objectHeapBytes.bytes,
+};
+
+/**
+ * A shallow copy of plain data that have other prototypes: those of another realm, as in Jest, or an empty one, as Fastify's parameters
+ * have. Any other object is returned as it is.
+ */
+function adopt(value: object): object {
+  const prototype = Object.getPrototypeOf(value) as object;
+  const parent = Object.getPrototypeOf(prototype) as object | null;
+  if (parent === null) {
+    const isPlain = Reflect.ownKeys(prototype).length === 0 || prototype.constructor?.name === "Object";
+    return isPlain ? { ...value } : value;
+  }
+  // The prototypes of a subclass are one more.
+  if (Object.getPrototypeOf(parent) !== null) return value;
+  if (Array.isArray(value)) return ([] as unknown[]).concat(value);
+  const kind = classOf(value);
+  if (kind === "Map") return new Map(value as Map<unknown, unknown>);
+  if (kind === "Set") return new Set(value as Set<unknown>);
+  return kind === "Date" ? new RealDate(value as Date) : value;
+}
 
 function tagOf(value: object): number | null {
   const tag = tagsByPrototype.get(Object.getPrototypeOf(value));

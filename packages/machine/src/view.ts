@@ -134,6 +134,8 @@ export class View implements ProxyHandler<object> {
   readonly key: unknown;
   readonly foundAfter: number;
   readonly number: number;
+  /** For `change-record.ts`. */
+  slot = -1;
   private overlay: KeyedOverlay | ArrayOverlay | undefined;
 
   constructor(journal: Journal, target: object, parent: View | null, key: unknown) {

@@ -33,12 +33,12 @@ export async function headOf(client: Client): Promise<MachineHead> {
 
 type Padded = { propose(name: "pad", text: string): Promise<unknown> };
 
-/** Fills the epoch of a small machine. */
-export const endEpoch = (machine: Padded): Promise<unknown> => machine.propose("pad", "x".repeat(256 * 1024));
+/** Makes a checkpoint of a small machine due. */
+export const fillLog = (machine: Padded): Promise<unknown> => machine.propose("pad", "x".repeat(256 * 1024));
 
-/** Fills the epoch, and waits for its checkpoint. */
+/** Fills the log, and waits for its checkpoint. */
 export async function makeCheckpoint({ sleep }: Scene, client: Client, machine: Padded): Promise<void> {
-  const { epoch } = await headOf(client);
-  await endEpoch(machine);
-  while ((await headOf(client)).checkpoint.epoch <= epoch) await sleep(200);
+  const { id } = (await headOf(client)).checkpoint;
+  await fillLog(machine);
+  while ((await headOf(client)).checkpoint.id === id) await sleep(200);
 }

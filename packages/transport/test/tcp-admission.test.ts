@@ -147,13 +147,13 @@ describe("TCP admission", () => {
     assert.match(one.of("refused-by-peer")[0]?.remedy ?? "", upgradePath);
   });
 
-  test("a peer of 0.7.0 and one of this release get version 7", {}, async (network, one) => {
+  test("a peer of 0.7.0 gets version 7, and one of this release 8", {}, async (network, one) => {
     const peers = [await network.add(2, { versions: { min: 6, max: 7 } }), await network.add(3)];
     one.transport.setPeers(new Map(peers.map(({ address }, at) => [at + 2, [address]])));
     await until(() => [2, 3].every((id) => one.transport.stats(id)?.connected === true));
     assert.deepEqual(
       [2, 3].map((id) => one.transport.stats(id)?.protocolVersion),
-      [7, 7],
+      [7, 8],
     );
   });
 

@@ -34,6 +34,9 @@ export type Observer = {
   readonly onCloseWaits: (text: string) => void;
 };
 
+/** `current`: all members are running, and none has release 0.7.0. `mixed`: one has it, or had it when it stopped. */
+export type MemberReleases = "current" | "mixed" | "unknown";
+
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 export const trustedTtlShare = 0.95;
 const sharedMax = 10_000;
@@ -48,12 +51,16 @@ export class Coordinator {
   readonly history: HistoryLimit;
   readonly additions: AdditionBatcher;
   readonly shutdown: Shutdown;
+  /** The memory for holds, schedules and calls, and that for maps and machines. */
   readonly budget: HeapBudget;
+  readonly dataBudget: HeapBudget;
   readonly clock: FullClock;
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
   observer: Observer | null = null;
+  /** Only `join()` knows the releases of the application's replicas, because they are the members. */
+  memberReleases: MemberReleases = "unknown";
   /** How many runs each handler may have at once, and the declared schedules together. */
   runsMax = 1_000;
   /** A mirror with fewer keys scans them at each probe, which costs less than a second message or the wait for a shared probe. */
@@ -81,7 +88,9 @@ export class Coordinator {
       if (this.observer === null) emitWarning(text, { code: "QUORATE_CLOSE_WAITS" });
       else this.observer.onCloseWaits(text);
     });
-    this.budget = new HeapBudget(caller.settings.isSimulated ? simulatedPool() : threadPool, caller.lifetime);
+    const pool = caller.settings.isSimulated ? simulatedPool() : threadPool;
+    this.budget = new HeapBudget(pool, caller.lifetime);
+    this.dataBudget = new HeapBudget(pool, caller.lifetime, "data");
     this.clock = clock;
     this.random = random;
     this.replica = coordination.replica;

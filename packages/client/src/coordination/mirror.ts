@@ -20,6 +20,7 @@ import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { waitTimeout, within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { HeapBudget } from "../heap-budget.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
 import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
@@ -40,7 +41,7 @@ export type MirrorOptions<Entry = KeyValue> = {
   readonly checks?: PeriodicChecks;
   /** While this returns true, one successful read for each session of the watch is enough. */
   readonly trustsWatch?: () => boolean;
-  /** The memory that the owner needs for an entry, besides the mirror's own. A copy with this option is the first to stop when memory is short. */
+  /** The memory that the owner needs for an entry, besides the mirror's own. A copy with this option counts as data. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
   /** For an owner that keeps the values itself: what the copy keeps instead. `beforeChanges` then gets the first load page by page. */
   readonly summarize?: (keyValue: KeyValue, bytes: number) => Entry;
@@ -127,6 +128,10 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   get size(): number {
     return this.entries.size;
+  }
+
+  private get budget(): HeapBudget {
+    return this.options.ownerBytes === undefined ? this.coordinator.budget : this.coordinator.dataBudget;
   }
 
   private get isLarge(): boolean {
@@ -307,7 +312,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   private reserve(bytes: number): void {
     if (bytes <= this.chargedBytes || this.signal.aborted) return;
     const share = this.options.ownerBytes === undefined ? essentialOverdraftShare : overdraftShare;
-    if (this.coordinator.budget.hasOverdraft(bytes - this.chargedBytes, share)) return this.charge(bytes);
+    if (this.budget.hasOverdraft(bytes - this.chargedBytes, share)) return this.charge(bytes);
     const text = `the keys under ${this.prefix} do not fit the client's memory budget`;
     const remedy = "delete some of them, or raise Node's --max-old-space-size";
     const error = new ClientError("too-large", text, { remedy });
@@ -321,7 +326,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   private charge(bytes: number): void {
     if (this.signal.aborted) return;
-    this.coordinator.budget.add(bytes - this.chargedBytes);
+    this.budget.add(bytes - this.chargedBytes);
     this.chargedBytes = bytes;
   }
 

@@ -162,7 +162,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       },
       onUpdate: () => this.checkStaleness(),
     });
-    this.room = new MapRoom(coordinator.budget, this.mirror, this.subject);
+    this.room = new MapRoom(coordinator.dataBudget, this.mirror, this.subject);
     onAbort(this.mirror.signal, () => this.leases.close());
   }
 

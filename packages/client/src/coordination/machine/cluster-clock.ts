@@ -1,54 +1,112 @@
 /**
- * The members' time, which limits the time of a batch. The replicas cannot check each other if one is alone, or if they share a computer.
+ * The time of a replica's commands: its own clock, unless that is far from the members'. etcd does not report its time. There, the
+ * replicas check each other, which they cannot if one is alone, or if they share a computer.
  */
 
 import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { clockSkewMsMax } from "@quorate/machine";
+import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
 import { ClientError, toClientError } from "../../client-error.ts";
 import { hasFakeDate } from "../../fake-timers.ts";
-import type { MachineContext } from "./machine-context.ts";
+import { busyError } from "../errors.ts";
+import { type MachineContext, probeEveryMs } from "./machine-context.ts";
+import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
+
+/** A check of the members' time. `errorMs` is null if they do not report it. */
+type Check = { readonly atMs: number; readonly wallMs: number; readonly errorMs: number | null };
 
 /** See the top of this file. */
 export class ClusterClock {
   private readonly context: MachineContext;
-  /** The members' time minus the monotonic time, so a jump of this wall clock shows at once. Infinity if they do not report it. */
-  private baseMs = Number.NEGATIVE_INFINITY;
+  private readonly replicas: RunningReplicas;
+  private latest: Check | null = null;
+  /** Since when this replica's clock has seemed too far ahead of the others', by the monotonic clock. */
+  private doubtedSinceMs: number | null = null;
 
-  constructor(context: MachineContext) {
+  constructor(context: MachineContext, replicas: RunningReplicas) {
     this.context = context;
+    this.replicas = replicas;
   }
 
-  /** Lowers a time that other replicas have raised beyond the members'. Null if this replica's own clock needs a {@link check}. */
-  limit(stampMs: number): number | null {
+  /** Whether {@link stampMs} needs a {@link check} first: this wall clock has jumped, the process was suspended, or a clock was wrong. */
+  get isCheckDue(): boolean {
     const { coordinator } = this.context;
-    const { clock } = coordinator;
-    // The `clock` option, or a fake `Date` around `join()`, is a test's time and unrelated to the members'.
-    if (clock !== systemClock || (coordinator.caller.settings.isEmbedded && hasFakeDate(clock)))
-      return stampMs;
-    const [wallMs, clusterMs] = [coordinator.wallMs(), Math.floor(this.baseMs + clock.now())];
-    return wallMs > clusterMs + clockSkewMsMax ? null : Math.min(stampMs, Math.max(wallMs, clusterMs));
+    const { latest } = this;
+    if (this.isTestTime) return false;
+    if (latest === null) return true;
+    const elapsedMs = coordinator.clock.now() - latest.atMs;
+    const hasJumped = Math.abs(coordinator.wallMs() - latest.wallMs - elapsedMs) > probeEveryMs;
+    return hasJumped || ((latest.errorMs ?? 0) !== 0 && elapsedMs > probeEveryMs);
   }
 
-  /** Requests the members' time. Throws ClientError `failed-precondition` if this replica's clock is far ahead of it. */
+  /** Requests the members' time. Throws ClientError. */
   async check(): Promise<void> {
     const { coordinator, serving, subject } = this.context;
-    const wallMs = coordinator.wallMs();
-    const { clusterTimeMs } = await coordinator.caller
+    const { clock, caller } = coordinator;
+    const [atMs, wallMs] = [clock.now(), coordinator.wallMs()];
+    const { clusterTimeMs } = await caller
       .unary(maintenanceService.methods.status, StatusRequest.create(), { signal: serving })
       .catch((cause: unknown) => {
         // etcd reserves the status for root.
         if (toClientError(cause).code !== "permission-denied") throw cause;
         return { clusterTimeMs: 0 };
       });
-    if (clusterTimeMs === 1)
-      throw new ClientError("busy", `${subject} is waiting for the members' clocks`, { isTransient: true });
-    this.baseMs = clusterTimeMs === 0 ? Number.POSITIVE_INFINITY : clusterTimeMs - coordinator.clock.now();
-    if (clusterTimeMs > 0 && wallMs > clusterTimeMs + clockSkewMsMax)
-      throw new ClientError(
-        "failed-precondition",
-        `this replica's clock is ${Math.round((wallMs - clusterTimeMs) / 1000)} s ahead of the cluster's members`,
-        { remedy: "synchronize the clocks" },
+    if (clusterTimeMs === 1) throw busyError(`${subject} is waiting for the members' clocks`);
+    // The members have read their clock at some time during the call.
+    const [earlyMs, lateMs] = [
+      wallMs - clusterTimeMs,
+      Math.round(wallMs + clock.now() - atMs - clusterTimeMs),
+    ];
+    const errorMs = earlyMs > clockSkewMsMax || lateMs < -clockSkewMsMax ? lateMs : 0;
+    this.latest = {
+      atMs: clock.now(),
+      wallMs: wallMs + clock.now() - atMs,
+      errorMs: clusterTimeMs === 0 ? null : errorMs,
+    };
+    if (clusterTimeMs > 0 && errorMs !== 0)
+      this.context.warn(
+        "clock",
+        `this replica's clock is ${Math.round(Math.abs(errorMs) / 1000)} s ${errorMs > 0 ? "ahead of" : "behind"} the cluster's members, so ${subject} uses theirs; synchronize the clocks`,
       );
+  }
+
+  /**
+   * The time for an entry; null while other replicas must report their clocks.
+   * @throws ClientError `failed-precondition` if this replica's clock is far ahead of theirs
+   */
+  stampMs(): number | null {
+    const { coordinator, subject } = this.context;
+    const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
+    const errorMs = this.isTestTime ? null : (this.latest?.errorMs ?? null);
+    if (errorMs !== null) return Math.max(1, wallMs - errorMs);
+    // A record's time plus its age here is a lower bound of that replica's clock. Release 0.7.0 does not renew its record on request.
+    const others = this.replicas.serving.filter(({ isSelf, isFormer }) => !isSelf && !isFormer);
+    const clockOf = (one: RunningReplica): number => one.wallMs + nowMs - one.seenMs;
+    const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others.map(clockOf)]));
+    if (wallMs <= agreedMs + clockSkewMsMax) {
+      this.rest();
+      return Math.max(1, wallMs, agreedMs);
+    }
+    if (this.doubtedSinceMs === null) this.replicas.publish();
+    const sinceMs = (this.doubtedSinceMs ??= nowMs);
+    // Only the records that were seen since then are proof.
+    const provenMs = majorityTimeMs([
+      wallMs,
+      ...others.map((one) => (one.seenMs > sinceMs ? clockOf(one) : wallMs)),
+    ]);
+    if (wallMs <= provenMs + clockSkewMsMax) return null;
+    const text = `this replica's clock is more than ${clockSkewMsMax / 1_000} s ahead of the other replicas of ${subject}`;
+    throw new ClientError("failed-precondition", text, { remedy: "synchronize the clocks" });
+  }
+
+  /** Called when no command waits. */
+  rest(): void {
+    this.doubtedSinceMs = null;
+  }
+
+  /** The `clock` option, or a fake `Date` around `join()`, is unrelated to the members' time. */
+  private get isTestTime(): boolean {
+    const { clock, caller } = this.context.coordinator;
+    return clock !== systemClock || (caller.settings.isEmbedded === true && hasFakeDate(clock));
   }
 }

@@ -2,43 +2,32 @@
  * Keeps a replica's state current: loads it, applies what a watch reports, and finds out when the store is no longer the one it knew.
  *
  * The watch starts before the load, and counts only while one stream serves it, because a restored store may issue the same revisions
- * again. After a break, the replica continues if the store still has its latest batch. Otherwise it loads the checkpoint.
+ * again. After a break, the replica continues if the store still has its latest entry. Otherwise it loads the checkpoint.
  */
 
 import { pause } from "@quorate/foundation";
-import { type AppliedBatch, type Batch, MachineRunner } from "@quorate/machine";
 import { onAbort } from "../../abort.ts";
 import { retryDelayMs } from "../../backoff.ts";
 import { type ClientError, toClientError } from "../../client-error.ts";
-import { KeyValue } from "../../keys/key-value.ts";
-import { rangeCall } from "../../keys/kv.ts";
-import { op, type RangeOptions, rangeRequest } from "../../keys/operation.ts";
-import { rangePages } from "../../keys/range-pages.ts";
-import { beginTxn, compare } from "../../keys/txn.ts";
+import type { KeyValue } from "../../keys/key-value.ts";
 import { Watch } from "../../watches/watch.ts";
-import { decodeStored, encodeState, LocalState } from "./local-state.ts";
+import { ChangeReplica } from "./change-replica.ts";
+import { InputReplica } from "./input-replica.ts";
+import type { EntryListener, LocalState } from "./local-state.ts";
 import { type MachineContext, mayPass, probeEveryMs } from "./machine-context.ts";
-import {
-  checkpointId,
-  chunkKey,
-  epochOf,
-  type MachineHead,
-  machineFormat,
-  machineKeys,
-} from "./machine-layout.ts";
+import type { StoredEnds } from "./machine-keys.ts";
+import { machineKeys } from "./machine-layout.ts";
 
-/** Learns of every change of the state. Its functions must not throw. */
-export type FollowerListener = {
-  readonly onBatch: (batch: Batch, applied: AppliedBatch, stored: KeyValue) => void;
-  /** The state was replaced, and any number of batches were not reported. */
+export type FollowerDeps = {
+  /** Learn of every change of the state, and must not throw. Before `onLoad`, any number of entries were not reported. */
+  readonly onEntry: EntryListener;
   readonly onLoad: (state: LocalState) => void;
+  /** Stores the initial state, unless another replica is faster. Throws ClientError. */
+  readonly create: () => Promise<unknown>;
 };
 
 /** A watch that has not reported a known write for this long is replaced. */
 const stuckMs = 1_000;
-const pageSize = 10_000;
-/** A load applies batches for this long in each event-loop iteration. */
-const iterationMs = 10;
 
 /** See the top of this file. */
 export class LogFollower {
@@ -51,20 +40,22 @@ export class LogFollower {
   /** False while the state is loaded or checked. */
   isFollowing = false;
   private readonly context: MachineContext;
-  private readonly listener: FollowerListener;
+  private readonly deps: FollowerDeps;
   /** The state has everything up to this revision. */
   private revision = 0;
-  /** The revision of the latest batch or head. */
+  /** The revision of the latest entry or head. */
   private changedRevision = 0;
   private loads = 0;
+  /** Whether it is reading the keys that an event refers to. */
+  private isTaking = false;
   private watch: Watch | null = null;
   private session: object | null = null;
   private lastSync: Promise<unknown> = Promise.resolve();
   private nextSync: Promise<void> | null = null;
 
-  constructor(context: MachineContext, listener: FollowerListener) {
+  constructor(context: MachineContext, deps: FollowerDeps) {
     this.context = context;
-    this.listener = listener;
+    this.deps = deps;
   }
 
   start(): void {
@@ -73,7 +64,7 @@ export class LogFollower {
     void this.probeRegularly();
   }
 
-  /** Resolves when the state has every batch that was written before the call. Concurrent calls share a read. Waits out an outage.
+  /** Resolves when the state has every entry that was written before the call. Concurrent calls share a read. Waits out an outage.
    * Throws ClientError. */
   sync(): Promise<void> {
     this.nextSync ??= this.lastSync.then(() => {
@@ -84,7 +75,23 @@ export class LogFollower {
     return this.nextSync;
   }
 
-  /** Waits for the batch or head that was written at a revision. Resolves to false if the replica has begun to load instead. */
+  /**
+   * Call it before a read of the head and the tip, and give the returned function the result. That waits until the state has reached
+   * them, and resolves to false if the replica has begun to load instead.
+   */
+  beginCheck(): (ends: Pick<StoredEnds, "head" | "tip">) => Promise<boolean> {
+    const { loads, revision, changedRevision } = this;
+    return async ({ head, tip }) => {
+      if (this.loads !== loads || !this.isFollowing) return false;
+      const latest = Math.max(head?.modRevision ?? 0, tip?.modRevision ?? 0);
+      const isReplaced = head === null || (latest <= revision && latest !== changedRevision);
+      if (!isReplaced && this.watch?.session === this.session) return this.reach(latest);
+      this.restart();
+      return false;
+    };
+  }
+
+  /** Waits for the entry or head that was written at a revision. Resolves to false if the replica has begun to load instead. */
   async reach(revision: number): Promise<boolean> {
     const { loads } = this;
     const isBroken = (): boolean => !this.isFollowing || this.loads !== loads;
@@ -93,7 +100,7 @@ export class LogFollower {
       await this.context.until(() => this.revision >= revision || isBroken(), stuckMs);
       if (isBroken()) return false;
       if (this.revision >= revision) return true;
-      if (this.revision === before) this.restart();
+      if (this.revision === before && !this.isTaking) this.restart();
     }
   }
 
@@ -101,7 +108,7 @@ export class LogFollower {
     const { serving, coordinator } = this.context;
     for (let failures = 1; ; failures++) {
       try {
-        if (await this.syncOnce()) return;
+        if (await this.syncOnce()) return this.state?.noteContact();
       } catch (error) {
         serving.throwIfAborted();
         if (!mayPass(toClientError(error))) throw error;
@@ -112,20 +119,12 @@ export class LogFollower {
 
   /** Resolves to false if the replica has begun to load. */
   private async syncOnce(): Promise<boolean> {
-    const { prefix, serving, coordinator } = this.context;
+    const { keys, serving } = this.context;
     await this.context.until(() => this.isFollowing || this.error !== null);
     serving.throwIfAborted();
     if (this.error !== null) throw this.error;
-    const { loads, revision, changedRevision } = this;
-    const { results } = await beginTxn(coordinator.caller)
-      .do(op.get(prefix + machineKeys.head), op.get(prefix + machineKeys.tip))
-      .commit({ signal: serving });
-    if (this.loads !== loads || !this.isFollowing) return false;
-    const latest = Math.max(results[0]?.modRevision ?? 0, results[1]?.modRevision ?? 0);
-    const isReplaced = results[0] === null || (latest <= revision && latest !== changedRevision);
-    if (!isReplaced && this.watch?.session === this.session) return this.reach(latest);
-    this.restart();
-    return false;
+    const check = this.beginCheck();
+    return check(await keys.readEnds());
   }
 
   private restart(): void {
@@ -139,13 +138,15 @@ export class LogFollower {
     while (!serving.aborted) {
       await pause(coordinator.caller.timers.periodClock, probeEveryMs, serving);
       await this.sync().catch(() => undefined);
+      // Some conditions change with time alone.
+      this.context.notify();
     }
   }
 
   private async follow(): Promise<void> {
     const { context } = this;
     const { clock, random, watches } = context.coordinator;
-    const { prefix, serving } = context;
+    const { prefix, serving, keys } = context;
     for (let failures = 0; !serving.aborted;) {
       let watch: Watch | null = null;
       try {
@@ -165,13 +166,20 @@ export class LogFollower {
         this.loads++;
         context.notify();
         for await (const { events } of watch) {
-          if (watch.session !== this.session || !events.every(({ keyValue }) => this.take(keyValue))) break;
+          for (const [at, { keyValue }] of events.entries()) {
+            if (at > 0 && keys.isIterationLong) await keys.nextIteration();
+            if (watch.session === this.session && !serving.aborted) await this.take(keyValue);
+          }
+          if (watch.session !== this.session) break;
           context.notify();
         }
       } catch (cause) {
         const error = toClientError(cause);
-        if (error.code === "machine-stopped") context.stop(error);
-        else if (error.code !== "compacted" && error.code !== "cluster-changed") this.error = error;
+        // A read for an event may have reached a restored store.
+        const isCertain = watch?.session === this.session;
+        if (error.code === "machine-stopped" && isCertain) context.stop(error);
+        else if (!["compacted", "cluster-changed", "future-revision", "machine-stopped"].includes(error.code))
+          this.error = error;
         failures++;
       }
       watch?.close();
@@ -180,132 +188,40 @@ export class LogFollower {
     }
   }
 
-  /** Returns false if the state must be loaded. */
-  private take(stored: KeyValue): boolean {
+  private async take(stored: KeyValue): Promise<void> {
     const { state, context } = this;
-    if (stored.modRevision <= this.revision) return true;
-    if (state === null || context.serving.aborted) return false;
+    if (stored.modRevision <= this.revision || state === null) return;
     const key = stored.keyText().slice(context.prefix.length);
-    if (key === machineKeys.head) {
-      if (!state.follow(stored)) return false;
-    } else if (key.startsWith(machineKeys.log)) this.apply(state, stored);
-    else return true;
+    this.isTaking = true;
+    try {
+      if (key.startsWith(machineKeys.log)) await state.take(stored, this.deps.onEntry);
+      else if (key !== machineKeys.head) return;
+      // At the head's own revision, so that the listeners miss no later command.
+      else if (!state.follow(stored)) await this.replace(await context.keys.readEnds(stored.modRevision));
+    } finally {
+      this.isTaking = false;
+    }
     this.revision = this.changedRevision = stored.modRevision;
-    state.charge();
-    return true;
-  }
-
-  private apply(state: LocalState, stored: KeyValue): void {
-    const { batch, applied } = state.apply(stored);
-    if (applied !== null && state === this.state) this.listener.onBatch(batch, applied, stored);
   }
 
   private async load(): Promise<void> {
-    const { prefix, serving, coordinator } = this.context;
-    const known = this.state;
-    const last = known?.lastBatch ?? null;
-    const { results, revision } = await beginTxn(coordinator.caller)
-      .do(op.get(prefix + machineKeys.head), op.get(prefix + machineKeys.tip), op.get(last?.key ?? prefix))
-      .commit({ signal: serving });
-    const [storedHead = null, tip, storedLast = null] = results;
-    if (storedHead === null) {
-      await this.create();
-      return this.load();
+    let ends = await this.context.keys.readEnds();
+    for (; ends.head === null; ends = await this.context.keys.readEnds()) {
+      if (ends.tip !== null) throw this.context.keys.damagedError();
+      await this.deps.create();
     }
-    const fresh = new LocalState(this.context, storedHead);
-    const { id, checkpoint, epoch } = fresh.head;
-    const continues =
-      known?.head.id === id &&
-      known.head.checkpoint.id === checkpoint.id &&
-      (known.seal?.epoch ?? epoch) === epoch &&
-      // The same seal, which a restored store may lack.
-      (known.seal === null ||
-        known.head.epoch < epoch ||
-        known.storedHead.modRevision === storedHead.modRevision) &&
-      (known.batches === checkpoint.batches ||
-        (storedLast !== null && storedLast.modRevision === last?.modRevision));
-    const state = continues ? known : fresh;
-    const minModRevision = continues && known.batches > checkpoint.batches ? (last?.modRevision ?? 0) + 1 : 0;
-    if (!continues) fresh.charge(checkpoint.bytes - checkpoint.stateBytes);
-    if (!continues) await this.restore(fresh, revision);
-    const log: KeyValue[] = [];
-    for await (const stored of this.read(machineKeys.log, { revision, minModRevision })) log.push(stored);
-    await this.replay(
-      state,
-      log.sort((one, other) => one.modRevision - other.modRevision),
-    );
-    state.follow(storedHead);
-    state.charge();
-    this.state = state;
-    this.revision = revision;
-    this.changedRevision = Math.max(storedHead.modRevision, tip?.modRevision ?? 0);
-    if (state.batches !== (tip?.version ?? 0))
-      throw this.context.stoppedError(
-        "some of its keys were deleted or written by another program",
-        "restore a backup, or delete all its keys",
-      );
-    if (!continues) this.listener.onLoad(state);
+    if ((await this.state?.resume(ends, this.deps.onEntry)) !== true) await this.replace(ends);
+    this.revision = ends.revision;
+    this.changedRevision = Math.max(ends.head.modRevision, ends.tip?.modRevision ?? 0);
   }
 
-  private async restore({ head: { checkpoint }, runner }: LocalState, revision: number): Promise<void> {
-    const writer = runner.restore();
-    for await (const { value } of this.read(chunkKey(checkpoint.id), { revision })) {
-      writer.write(value);
-      await this.context.nextIteration();
-    }
-    decodeStored(this.context, "its checkpoint", () => writer.finish());
-  }
-
-  private async replay(state: LocalState, log: readonly KeyValue[]): Promise<void> {
-    const { prefix, serving, coordinator } = this.context;
-    let startMs = coordinator.clock.now();
-    for (const stored of log) {
-      serving.throwIfAborted();
-      const epoch = epochOf(stored.keyText().slice(prefix.length));
-      if (epoch > (state.seal ?? state.head.checkpoint).epoch) state.beginEpoch(epoch);
-      this.apply(state, stored);
-      state.charge();
-      if (coordinator.clock.now() - startMs < iterationMs) continue;
-      await this.context.nextIteration();
-      startMs = coordinator.clock.now();
-    }
-  }
-
-  private async *read(keys: string, options: RangeOptions): AsyncGenerator<KeyValue, void, undefined> {
-    const { prefix, serving, coordinator } = this.context;
-    const request = rangeRequest({ prefix: prefix + keys }, options);
-    for await (const page of rangePages(
-      rangeCall(coordinator.caller, { signal: serving }),
-      request,
-      pageSize,
-    ))
-      for (const wire of page.kvs) yield new KeyValue(wire);
-  }
-
-  /** Stores this replica's initial state, unless another replica is faster. */
-  private async create(): Promise<void> {
-    const { prefix, serving, coordinator, definition } = this.context;
-    const runner = new MachineRunner(definition);
-    const { chunks, ...sizes } = await encodeState(this.context, runner);
-    const id = `${this.context.id}-${coordinator.nextNumber()}`;
-    const checkpoint = { id: checkpointId(0, id), epoch: 0, batches: 0, chunks: chunks.length, ...sizes };
-    const head: MachineHead = {
-      format: machineFormat,
-      id,
-      identity: this.context.identity,
-      version: runner.activeVersion,
-      epoch: 0,
-      checkpoint,
-    };
-    const { succeeded, results } = await beginTxn(coordinator.caller)
-      .if(compare.missing(prefix + machineKeys.head), compare.missing(prefix + machineKeys.tip))
-      .do(
-        op.put(prefix + machineKeys.head, JSON.stringify(head)),
-        ...chunks.map((chunk, number) => op.put(prefix + chunkKey(checkpoint.id, number), chunk)),
-      )
-      .else(op.get(prefix + machineKeys.head))
-      .commit({ signal: serving, repeatable: true });
-    if (!succeeded && results[0] === null)
-      throw this.context.stoppedError("its head was deleted", "restore a backup, or delete all its keys");
+  private async replace(ends: StoredEnds): Promise<void> {
+    const { context } = this;
+    if (ends.head === null) throw context.keys.damagedError();
+    const head = context.parseHead(ends.head);
+    this.state = await (head.format === 1
+      ? InputReplica.load(context, ends.head, head, ends)
+      : ChangeReplica.load(context, ends.head, head, ends));
+    this.deps.onLoad(this.state);
   }
 }

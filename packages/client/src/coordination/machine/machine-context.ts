@@ -1,22 +1,26 @@
 /**
- * What the parts of one shared machine have in common: its keys, its lifetime, and a way to wait for each other.
+ * What the parts of one shared machine have in common: its keys, its code, its lifetime, its memory, and a way to wait for each other.
  */
 
 import { setDeadline } from "@quorate/foundation";
 import type { MachineVersion } from "@quorate/machine/define";
-import { identityOf } from "@quorate/machine/identity";
+import { conflictOf } from "@quorate/machine/identity";
 import { onAbort } from "../../abort.ts";
-import { ClientError, closedError, isUnreachable } from "../../client-error.ts";
+import { type ClientError, closedError, isUnreachable } from "../../client-error.ts";
+import type { KeyValue } from "../../keys/key-value.ts";
+import { emitWarning } from "../../warning.ts";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
-import type { StopCause } from "./machine-layout.ts";
+import { MachineCode } from "./machine-code.ts";
+import { MachineKeys } from "./machine-keys.ts";
+import { type MachineHead, shapeOf } from "./machine-layout.ts";
 
-/** How often a replica checks that its watches work, and reports its progress. */
+/** How often a replica checks that its watches work. */
 export const probeEveryMs = 5_000;
 
-/** Proposers stop a state's growth at the budget. One with a larger heap can go on, and stops this replica at this share beyond it. */
+/** A state stops growing this share before the budget for data, so that maps can still be written. One command may take that share too. */
+const marginShare = 1 / 16;
+/** A proposer with a larger heap can go on, and stops this replica at this share beyond its budget. */
 const overdraftShare = 0.5;
-
-const stopCauses = new WeakMap<object, StopCause>();
 
 /** Whether a request that has failed so is worth repeating. */
 export function mayPass(error: ClientError): boolean {
@@ -26,37 +30,34 @@ export function mayPass(error: ClientError): boolean {
 /** See the top of this file. */
 export class MachineContext {
   readonly coordinator: Coordinator;
-  readonly definition: MachineVersion;
-  readonly identity: string;
+  readonly keys: MachineKeys;
+  readonly code: MachineCode;
   readonly subject: string;
   /** Ends with a slash. */
   readonly prefix: string;
-  /** Names this replica in keys. No other call of `machine` gets the same. */
-  readonly id: string;
   /** Aborted when the machine is closed. */
   readonly lifetime: AbortSignal;
-  /** Aborted when it is closed, or this replica has stopped serving it. The reason is a ClientError. */
+  /** Aborted when it is closed, or this replica has stopped following it. The reason is a ClientError. */
   readonly serving: AbortSignal;
-  /** What this replica's pending commands take of the memory budget. */
-  pendingHeapBytes = 0;
+  /** The latest head that this replica has read. */
+  head: MachineHead | null = null;
   private stateHeapBytes = 0;
   private readonly closing = new AbortController();
   private readonly stopping = new AbortController();
   private readonly waiters = new Set<() => void>();
+  private readonly warned = new Set<string>();
   private readonly onError: ErrorListener | undefined;
 
   /** Throws ClientError `invalid`, `closed`. */
   constructor(coordinator: Coordinator, name: string, definition: MachineVersion, onError?: ErrorListener) {
     this.prefix = `${coordinator.keyOf("machine", name)}/`;
     this.coordinator = coordinator;
-    this.definition = definition;
-    this.identity = identityOf(definition);
-    this.subject = `machine "${name}"`;
-    this.onError = onError;
-    const draw = (): string => Math.floor(coordinator.random() * 2 ** 32).toString(36);
-    this.id = `${draw()}${draw()}${coordinator.nextNumber()}`;
     this.lifetime = this.closing.signal;
     this.serving = this.stopping.signal;
+    this.keys = new MachineKeys(coordinator, name, this.prefix, this.serving);
+    this.code = new MachineCode(definition);
+    this.subject = this.keys.subject;
+    this.onError = onError;
     onAbort(
       this.lifetime,
       onAbort(coordinator.caller.lifetime, () => this.close(closedError())),
@@ -84,53 +85,58 @@ export class MachineContext {
     });
   }
 
-  /** Resolves after the event loop has processed the I/O that is ready now. */
-  nextIteration(): Promise<void> {
-    const { clock } = this.coordinator;
-    return new Promise((resolve) => clock.defer(resolve));
+  notify(): void {
+    for (const check of this.waiters) check();
   }
 
-  /** Whether the state and the IDs may grow. Pending commands do not count, because they end once they are applied. */
-  get hasMemory(): boolean {
-    return this.coordinator.budget.hasRoom(-this.pendingHeapBytes);
+  /** Reads the head of this machine. Throws ClientError `machine-stopped`. */
+  parseHead(stored: KeyValue): MachineHead {
+    const head = this.keys.parseHead(stored);
+    const conflict = conflictOf(this.code.identity, head.identity);
+    if (conflict === null) return (this.head = head);
+    const remedy = "open each machine under its own name, or change a machine with upgrade()";
+    throw this.keys.stoppedError(`the store has ${conflict}`, remedy);
+  }
+
+  /** Why this code cannot use the state; null if it can. */
+  findMisfit(head: MachineHead): ClientError | null {
+    const { oldest, newest } = this.code;
+    if (shapeOf(head) > newest.version)
+      return this.keys.stoppedError(
+        `version ${shapeOf(head)} is active, but this code ends at version ${newest.version}`,
+        "deploy the newer code, because a migration cannot be rolled back",
+        "wrong-version",
+      );
+    if (head.version >= oldest.version) return null;
+    return this.keys.stoppedError(
+      `version ${head.version} is active, but this code begins at version ${oldest.version}`,
+      `deploy code that still has version ${head.version} and upgrades from it`,
+      "wrong-version",
+    );
+  }
+
+  /** How much more memory the state and the IDs may take, and what one command may take beyond that. */
+  get memory(): { readonly roomBytes: number; readonly spareBytes: number } {
+    const { roomBytes, limitBytes } = this.coordinator.dataBudget;
+    return { roomBytes: roomBytes - marginShare * limitBytes, spareBytes: 2 * marginShare * limitBytes };
   }
 
   /** Sets what the state and the IDs take of the memory budget. Throws ClientError `machine-stopped`. */
   chargeState(bytes: number): void {
     if (this.serving.aborted) return;
-    const { budget } = this.coordinator;
+    const { dataBudget } = this.coordinator;
     const grownBytes = bytes - this.stateHeapBytes;
-    if (grownBytes > 0 && !budget.hasOverdraft(grownBytes - this.pendingHeapBytes, overdraftShare))
-      throw this.stoppedError(
+    if (grownBytes > 0 && !dataBudget.hasOverdraft(grownBytes, overdraftShare))
+      throw this.keys.stoppedError(
         "its state does not fit the client's memory budget",
         "raise Node's --max-old-space-size",
       );
-    budget.add(grownBytes);
+    dataBudget.add(grownBytes);
     this.stateHeapBytes = bytes;
   }
 
-  notify(): void {
-    for (const check of this.waiters) check();
-  }
-
-  /** The error with which this replica stops serving the machine. */
-  stoppedError(problem: string, remedy: string, stopCause: StopCause = "other"): ClientError {
-    const error = new ClientError(
-      "machine-stopped",
-      `${this.subject} has stopped on this replica: ${problem}`,
-      { remedy },
-    );
-    stopCauses.set(error, stopCause);
-    return error;
-  }
-
-  /** Null while this replica serves the machine. */
-  get stopCause(): StopCause | null {
-    return this.serving.aborted ? (stopCauses.get(this.serving.reason as object) ?? "other") : null;
-  }
-
   stop(reason: ClientError): void {
-    this.coordinator.budget.add(-this.stateHeapBytes);
+    this.coordinator.dataBudget.add(-this.stateHeapBytes);
     this.stateHeapBytes = 0;
     this.stopping.abort(reason);
     this.notify();
@@ -143,5 +149,12 @@ export class MachineContext {
 
   report(error: unknown): void {
     this.coordinator.report(this.subject, error, this.onError);
+  }
+
+  /** Emits a process warning, once for each topic. It is no error, so `onError` does not get it. */
+  warn(topic: string, text: string): void {
+    if (this.warned.has(topic) || this.coordinator.caller.settings.isSimulated) return;
+    this.warned.add(topic);
+    emitWarning(text, { code: "QUORATE_MACHINE" });
   }
 }

@@ -3,78 +3,112 @@
  *
  * | key | value |
  * |---|---|
- * | `checkpoint/ID/N` | a chunk of the state at the start of an epoch |
+ * | `changes/ENTRY/N` | a part of a large entry |
+ * | `checkpoint/ID/N` | a chunk of the state after some entry |
  * | `head` | a {@link MachineHead} as JSON |
- * | `log/EPOCH/PROPOSER-SERIAL` | a batch of commands. The order of the batches is that of their revisions |
- * | `running/pause` | leased: the name of the replica that is migrating the state. Batches wait for its checkpoint or its end |
- * | `running/replica/ID` | leased: a {@link ReplicaRecord} as JSON |
- * | `tip` | `PROPOSER-SERIAL` of the latest batch. The key's `version` counts the batches |
+ * | `log/ENTRY` | an entry of `change-entry.ts`, or a zero byte and the number of its parts |
+ * | `running/peer/ID` | leased: a {@link ReplicaRecord} as JSON |
+ * | `running/request` | leased: an {@link ActivationRequest} as JSON |
+ * | `tip` | the latest `ENTRY` |
+ * | `turn/ID` | a {@link TurnRecord} as JSON: a writer that waits |
  *
- * A batch is written only if the head is the one that its proposer knows. So a write of the head ends an epoch: no batch can enter it
- * later. The replicas compare their states there, one of them writes the checkpoint, and the earlier epochs are deleted.
+ * `ENTRY` is `POSITION-PROPOSER-SERIAL`, so names alone give the order, and an import keeps it. An entry is written only if the tip is
+ * that of the state on which its commands have run. Positions repeat after a restore, but names never do.
+ *
+ * Release 0.7.0 writes format 1, whose log has the commands' inputs. These keys differ:
+ *
+ * | key | value |
+ * |---|---|
+ * | `log/EPOCH/NAME` | a batch of `batch.ts`. The order of the batches is that of their revisions |
+ * | `running/pause` | leased: a replica of 0.7.0 is migrating the state |
+ * | `running/replica/ID` | leased: the record of a replica of 0.7.0 |
+ * | `tip` | `PROPOSER-SERIAL` of the latest batch. The key's `version` counts the batches |
  */
-
-/** The format of the keys and their values. */
-export const machineFormat = 1;
 
 /** A state that is larger at a checkpoint may no longer grow. */
 export const stateBytesMax = 64 * 1024 * 1024;
 
 /** The keys, and the prefixes of keys, after a machine's prefix. */
 export const machineKeys = {
+  parts: "changes/",
   checkpoints: "checkpoint/",
   head: "head",
   log: "log/",
   running: "running/",
   pause: "running/pause",
-  replicas: "running/replica/",
+  replicas: "running/peer/",
+  formerReplicas: "running/replica/",
+  request: "running/request",
   tip: "tip",
+  turns: "turn/",
 } as const;
 
-/** The state before the first batch of an epoch. */
+/** The stored chunks of a state. */
 export type Checkpoint = {
-  /** Names its chunks, and sorts by epoch. It differs for each writer. */
+  /** Names the chunks. It differs for each writer. */
   readonly id: string;
-  readonly epoch: number;
-  /** How many batches it contains. */
-  readonly batches: number;
   readonly chunks: number;
   /** The size of all chunks, and of the part that is the state. The rest is the outcomes of recent commands. */
   readonly bytes: number;
   readonly stateBytes: number;
-  /** Of the state. */
+  /** An estimate of the state's size in memory. Release 0.7.0 writes none. */
+  readonly heapBytes: number;
+  /** Of all chunks; from release 0.7.0, of the state. */
   readonly digest: string;
 };
 
-export type MachineHead = {
-  readonly format: number;
-  /** Differs if the machine is created again. */
+/** Sums over all entries, which estimate the state's size between checkpoints. */
+export type LogTotals = {
+  readonly logBytes: number;
+  readonly heapBytes: number;
+  readonly freedBytes: number;
+};
+
+type CommonHead = {
+  /** Differs if the machine is created again, migrated or converted. */
   readonly id: string;
   /** Tells the machine from others; see `machine-identity.ts`. It is that of the code that has written the head last. */
   readonly identity: string;
-  /** The active version of the definition. */
-  readonly version: number;
-  /** The epoch of new batches. While it is above the checkpoint's, the replicas are making the next checkpoint. */
-  readonly epoch: number;
-  readonly checkpoint: Checkpoint;
 };
 
-/** Why a replica has stopped serving a machine. */
+export type ChangeHead = CommonHead & {
+  readonly format: 2;
+  /** The state has the shape of the versions from `shape` to `version`, and of later ones up to the next `migrate`. */
+  readonly shape: number;
+  readonly version: number;
+  /** `tip` names its last entry, and `nowMs` and `totals` are those after that entry. */
+  readonly checkpoint: Checkpoint & {
+    readonly tip: string;
+    readonly nowMs: number;
+    readonly totals: LogTotals;
+  };
+};
+
+export type InputHead = CommonHead & {
+  readonly format: 1;
+  /** The version whose commands run. */
+  readonly version: number;
+  /** The epoch of new batches. A batch is written only if the head is unchanged, so a write of the head ends an epoch. */
+  readonly epoch: number;
+  /** The state before the first batch of an epoch, and after so many batches. */
+  readonly checkpoint: Checkpoint & { readonly epoch: number; readonly batches: number };
+};
+
+export type MachineHead = ChangeHead | InputHead;
+
+/** Why a replica does not serve a machine. `diverged` and `missing-command` need format 1. */
 export type StopCause = "diverged" | "missing-command" | "wrong-version" | "other";
 
-/** What a running replica reports: at once after an important change, and otherwise every few seconds while commands arrive. */
+/** What a running replica reports. It must lack the field `batches`, or release 0.7.0 would wait for its votes. */
 export type ReplicaRecord = {
   /** The `coordination.replica` of its client. */
   readonly replica: string;
-  /** The newest version that its code has. */
+  /** The newest version that its code has, and the newest with a `migrate`, or else 0. */
   readonly version: number;
-  /** The names of its commands, for each version that its code has. */
+  readonly migratesTo: number;
+  /** The names of its commands, for each version that its code has. In format 1, every replica must have a command. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
-  /** How many batches it has applied. It lags by the `version` of the tip minus this. */
-  readonly batches: number;
-  /** The digest of its state at the start of an epoch; null until it has passed one. */
-  readonly vote: { readonly epoch: number; readonly digest: string } | null;
-  /** Why it no longer serves the machine; null while it does. */
+  /** Why it does not serve the machine; null while it does. */
   readonly stopped: string | null;
   readonly stopCause: StopCause | null;
   /** Why its latest migration has failed; null if it has not. */
@@ -83,20 +117,49 @@ export type ReplicaRecord = {
   readonly wallMs: number;
 };
 
-/** What the replicas' digests say about the checkpoint of an epoch. `disputed`: all have reported, and no digest has a majority. */
-export type Agreement =
-  { readonly kind: "pending" | "disputed" } | { readonly kind: "agreed"; readonly digest: string };
+/** Asks a replica with this version to call `activate`. That replica deletes the key, or adds why it has failed. */
+export type ActivationRequest = { readonly version: number; readonly failure?: string };
 
-/** The prefix of an epoch's batches, after a machine's prefix. */
+/** `holder` is the ID in the key of a replica's record. Writers behind it delete the turn if it has been first for `patienceMs`. */
+export type TurnRecord = { readonly holder: string; readonly patienceMs: number };
+
+export function entryName(position: number, proposer: string, serial: number): string {
+  return `${positionPrefix(position)}-${proposer}-${serial}`;
+}
+
+/** Sorts before the names of the entries at a position, and after all earlier ones. */
+export function positionPrefix(position: number): string {
+  return String(position).padStart(16, "0");
+}
+
+export function positionOf(name: string): number {
+  return Number.parseInt(name, 10);
+}
+
+/** How many entries a machine has had, by its tip. */
+export function positionAt(
+  head: MachineHead,
+  tip: { readonly value: string; readonly version: number } | null,
+): number {
+  return (head.format === 1 ? tip?.version : positionOf(tip?.value ?? "")) || 0;
+}
+
+/** How many entries a head's checkpoint contains. */
+export function checkpointPosition(head: MachineHead): number {
+  return head.format === 1 ? head.checkpoint.batches : positionOf(head.checkpoint.tip);
+}
+
+/** The version of the latest `migrate` that the state has passed, or a later one before the next. */
+export function shapeOf(head: MachineHead): number {
+  return head.format === 1 ? head.version : head.shape;
+}
+
+/** The prefix of an epoch's batches in format 1, after a machine's prefix. */
 export function epochPrefix(epoch: number): string {
   return `${machineKeys.log}${sortable(epoch)}/`;
 }
 
-/** The epoch of a batch, from its key after a machine's prefix. */
-export function epochOf(rest: string): number {
-  return Number.parseInt(rest.slice(machineKeys.log.length), 10);
-}
-
+/** Release 0.7.0 expects the IDs to sort by epoch. */
 export function checkpointId(epoch: number, writer: string): string {
   return `${sortable(epoch)}-${writer}`;
 }
@@ -106,36 +169,57 @@ export function chunkKey(id: string, number?: number): string {
   return `${machineKeys.checkpoints}${id}/${number === undefined ? "" : sortable(number)}`;
 }
 
-/** Null if another program or another format has written the key. */
+/** The same for a part of an entry. */
+export function partKey(name: string, number?: number): string {
+  return `${machineKeys.parts}${name}/${number === undefined ? "" : sortable(number)}`;
+}
+
+/** The first key after all that have a prefix, which ends with a slash. */
+export function endOf(prefix: string): string {
+  return `${prefix.slice(0, -1)}0`;
+}
+
+/** Null if another program or a later format has written the key. */
 export function readHead(text: string): MachineHead | null {
-  const head = parse<MachineHead>(text);
-  const { id, chunks, epoch } = head?.checkpoint ?? {};
+  const head = parse<MachineHead>(text) as MachineHead | null;
+  const { id, chunks, bytes, stateBytes } = head?.checkpoint ?? {};
+  if (typeof id !== "string" || typeof head?.identity !== "string") return null;
+  const numbers: unknown[] = [head.version, chunks, bytes, stateBytes];
+  if (head.format === 1) numbers.push(head.epoch, head.checkpoint.epoch, head.checkpoint.batches);
+  else if (head.format === 2) {
+    const { tip, nowMs, heapBytes, totals } = head.checkpoint;
+    numbers.push(head.shape, typeof tip === "string" && positionOf(tip), nowMs, heapBytes);
+    numbers.push(totals?.logBytes, totals?.heapBytes, totals?.freedBytes);
+  } else return null;
+  return numbers.every(Number.isInteger) ? head : null;
+}
+
+/** Reads a record of either release. Null if another program has written the key. */
+export function readReplicaRecord(text: string): ReplicaRecord | null {
+  const record = {
+    migratesTo: 0,
+    stopped: null,
+    stopCause: null,
+    migrationFailure: null,
+    ...parse<ReplicaRecord>(text),
+  };
   const isValid =
-    typeof id === "string" &&
-    typeof head?.identity === "string" &&
-    [head?.version, head?.epoch, chunks, epoch].every(Number.isInteger);
-  return isValid && head?.format === machineFormat ? (head as MachineHead) : null;
+    typeof record.replica === "string" &&
+    [record.version, record.migratesTo, record.wallMs].every(Number.isInteger) &&
+    Object.values(record.commands ?? [null]).every(Array.isArray);
+  return isValid ? (record as ReplicaRecord) : null;
 }
 
 /** Null if another program has written the key. */
-export function readReplicaRecord(text: string): ReplicaRecord | null {
-  const record = parse<ReplicaRecord>(text);
-  const isValid =
-    typeof record?.replica === "string" &&
-    [record.version, record.batches, record.wallMs].every(Number.isInteger) &&
-    Object.values(record.commands ?? [null]).every(Array.isArray);
-  return isValid
-    ? ({ vote: null, stopped: null, stopCause: null, migrationFailure: null, ...record } as ReplicaRecord)
-    : null;
+export function readRequest(text: string): ActivationRequest | null {
+  const request = parse<ActivationRequest>(text);
+  return Number.isInteger(request?.version) ? (request as ActivationRequest) : null;
 }
 
-/** Counts the digests of the replicas that have not stopped. */
-export function findAgreement(records: readonly ReplicaRecord[], epoch: number): Agreement {
-  const running = records.filter(({ stopped }) => stopped === null);
-  const digests = running.flatMap(({ vote }) => (vote?.epoch === epoch ? [vote.digest] : []));
-  const digest = digests.find((one) => 2 * digests.filter((other) => other === one).length > running.length);
-  if (digest !== undefined) return { kind: "agreed", digest };
-  return { kind: digests.length > 0 && digests.length === running.length ? "disputed" : "pending" };
+/** A key that another program has written is a turn of nobody. */
+export function readTurn(text: string): TurnRecord {
+  const turn = parse<TurnRecord>(text);
+  return { holder: String(turn?.holder), patienceMs: Number(turn?.patienceMs) || 0 };
 }
 
 function sortable(number: number): string {

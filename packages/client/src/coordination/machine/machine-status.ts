@@ -1,17 +1,20 @@
 /**
  * Reads the status of the shared machines from their keys, for the command line, the dashboard's page and a member's metrics. It reads
- * no checkpoint and no batch, so its cost does not depend on a machine's size. Any client can write these keys: a text is only known to
+ * no checkpoint and no entry, so its cost does not depend on a machine's size. Any client can write these keys: a text is only known to
  * be a string, and must be escaped where it is shown.
  */
 
 import { unescapeName } from "../key-layout.ts";
 import {
-  findAgreement,
+  checkpointPosition,
+  endOf,
   type MachineHead,
   machineKeys,
+  positionAt,
   type ReplicaRecord,
   readHead,
   readReplicaRecord,
+  shapeOf,
   stateBytesMax,
 } from "./machine-layout.ts";
 
@@ -30,8 +33,8 @@ export type ReadKey = { readonly key: string; readonly value: string; readonly v
 export type MachineProblem = {
   readonly kind:
     | `stopped-${(typeof stopCauses)[number] | "other"}`
-    | "disputed"
-    | "lacks-command"
+    | "not-converted"
+    | "awaits-activation"
     | "holds-version-back"
     | "migration-fails"
     | "near-limit"
@@ -50,12 +53,14 @@ export type ReplicaStatus = Pick<ReplicaRecord, "replica" | "version" | "stopped
 /** The numbers are null if the machine's head cannot be read. */
 export type MachineStatus = {
   readonly name: string;
+  /** 1 for a machine of release 0.7.0 that is not converted yet, and otherwise 2. */
+  readonly format: number | null;
   /** The active version. */
   readonly version: number | null;
   /** The size of the state at the latest checkpoint. */
   readonly stateBytes: number | null;
   readonly stateBytesMax: number;
-  /** The batches of commands since that checkpoint. */
+  /** The entries since that checkpoint, each with the commands that one replica has run together. */
   readonly logBatches: number | null;
   readonly replicas: readonly ReplicaStatus[];
   readonly problems: readonly MachineProblem[];
@@ -63,6 +68,8 @@ export type MachineStatus = {
 
 /** The first machines by name, and whether there may be more. */
 export type Machines = { readonly machines: readonly MachineStatus[]; readonly hasMore: boolean };
+
+type RunningRecord = ReplicaRecord & { readonly isFormer: boolean };
 
 const stopCauses = ["diverged", "missing-command", "wrong-version"] as const;
 const replicasMax = 500;
@@ -87,14 +94,19 @@ export function* scanMachines(
     const [head] = path === "" ? [] : yield oneKey(path + machineKeys.head);
     if (head === undefined) continue;
     const [tip] = yield oneKey(path + machineKeys.tip);
-    const start = path + machineKeys.replicas;
+    const start = path + machineKeys.running;
     const stored = yield { from: start, to: endOf(start), limit: replicasMax, keysOnly: false };
     const records = stored
-      .flatMap(({ value }) => readReplicaRecord(value) ?? [])
-      .map((record) => ({ ...record, stopped: record.stopped === null ? null : textOf(record.stopped) }))
+      .flatMap(({ key, value }): RunningRecord[] => {
+        const record = readReplicaRecord(value);
+        const isFormer = key.startsWith(path + machineKeys.formerReplicas);
+        return record === null
+          ? []
+          : [{ ...record, isFormer, stopped: record.stopped === null ? null : textOf(record.stopped) }];
+      })
       .sort((one, other) => one.replica.localeCompare(other.replica, "en"));
     const name = unescapeName(path.slice(folder.length, -1));
-    machines.push(statusOf(name, readHead(head.value), tip?.version ?? 0, records));
+    machines.push(statusOf(name, readHead(head.value), tip ?? null, records));
   }
 }
 
@@ -113,11 +125,9 @@ export async function readMachines(
 function statusOf(
   name: string,
   head: MachineHead | null,
-  batches: number,
-  records: readonly ReplicaRecord[],
+  tip: ReadKey | null,
+  records: readonly RunningRecord[],
 ): MachineStatus {
-  const isReadable =
-    head !== null && [head.checkpoint.stateBytes, head.checkpoint.batches].every(Number.isInteger);
   const stops = records.flatMap(({ replica, stopped, stopCause }) => {
     const cause = stopCauses.find((known) => known === stopCause) ?? "other";
     return stopped === null ? [] : [critical(`stopped-${cause}`, stopped, replica)];
@@ -125,50 +135,56 @@ function statusOf(
   const serving = records.filter(({ stopped }) => stopped === null);
   return {
     name,
-    version: isReadable ? head.version : null,
-    stateBytes: isReadable ? head.checkpoint.stateBytes : null,
+    format: head?.format ?? null,
+    version: head?.version ?? null,
+    stateBytes: head?.checkpoint.stateBytes ?? null,
     stateBytesMax,
-    logBatches: isReadable ? Math.max(0, batches - head.checkpoint.batches) : null,
+    logBatches: head && Math.max(0, positionAt(head, tip) - checkpointPosition(head)),
     replicas: records.map(({ replica, version, stopped }) => ({ replica, version, stopped })),
-    problems: isReadable
-      ? [...stops, ...stateProblems(head, serving), ...codeProblems(head.version, serving)]
-      : [...stops, critical("unreadable", "its key head is damaged, or from a later release")],
+    problems:
+      head === null
+        ? [...stops, critical("unreadable", "its key head is damaged, or from a later release")]
+        : [...stops, ...stateProblems(head, records), ...codeProblems(head, serving)],
   };
 }
 
 function* stateProblems(
-  { epoch, checkpoint }: MachineHead,
-  serving: readonly ReplicaRecord[],
+  { format, checkpoint }: MachineHead,
+  records: readonly RunningRecord[],
 ): Generator<MachineProblem> {
   const share = checkpoint.stateBytes / stateBytesMax;
-  if (epoch > checkpoint.epoch && findAgreement(serving, epoch).kind === "disputed")
-    yield critical("disputed", "the replicas' states differ and none has a majority, so all reject calls");
   if (share > 1) yield critical("full", "the state exceeds its limit, so commands that grow it are rejected");
   else if (share >= nearLimitShare)
     yield warning("near-limit", `the state uses ${Math.floor(100 * share)} % of its limit`);
+  if (format !== 1) return;
+  const former = records.filter(({ isFormer }) => isFormer).map(({ replica }) => replica);
+  const step =
+    former.length > 0
+      ? `upgrade Quorate on ${former.join(", ")}`
+      : "once all replicas are upgraded, run quorate machine activate";
+  yield warning(
+    "not-converted",
+    `it has the format of Quorate 0.7.0, in which an edited command can lose data; ${step}`,
+  );
 }
 
-function* codeProblems(active: number, serving: readonly ReplicaRecord[]): Generator<MachineProblem> {
-  const newest = Math.max(...serving.map(({ version }) => version));
-  const known = [...new Set(serving.flatMap(({ commands }) => commands[active] ?? []))];
-  for (const { replica, version, commands, migrationFailure } of serving) {
-    const own = new Set(commands[active] ?? known);
-    const lacking = known.filter((command) => !own.has(command)).map(textOf);
-    if (lacking.length > 0)
-      yield warning(
-        "lacks-command",
-        `lacks ${lacking.join(", ")}, which no replica can propose until all have it`,
-        replica,
-      );
-    if (version <= active && newest > active)
-      yield warning(
-        "holds-version-back",
-        `has version ${version}, so version ${newest} cannot become active`,
-        replica,
-      );
-    if (version > active && typeof migrationFailure === "string")
-      yield warning("migration-fails", migrationFailure, replica);
-  }
+function* codeProblems(head: MachineHead, serving: readonly RunningRecord[]): Generator<MachineProblem> {
+  const waiting = Math.max(...serving.map(({ migratesTo }) => migratesTo));
+  if (waiting <= shapeOf(head)) return;
+  const lagging = serving.filter(({ version }) => version < waiting);
+  for (const { replica, version } of lagging)
+    yield warning(
+      "holds-version-back",
+      `has version ${version}, so version ${waiting} cannot become active`,
+      replica,
+    );
+  for (const { replica, migrationFailure } of serving)
+    if (typeof migrationFailure === "string") yield warning("migration-fails", migrationFailure, replica);
+  if (lagging.length === 0)
+    yield warning(
+      "awaits-activation",
+      `version ${waiting} needs a migration; once the deploy is complete, run quorate machine activate`,
+    );
 }
 
 function critical(kind: MachineProblem["kind"], message: string, replica = ""): MachineProblem {
@@ -185,9 +201,4 @@ function textOf(value: unknown): string {
 
 function oneKey(key: string): KeyRead {
   return { from: key, to: `${key}\0`, limit: 1, keysOnly: false };
-}
-
-/** The first key after all that have a prefix, which ends with a slash. */
-function endOf(prefix: string): string {
-  return `${prefix.slice(0, -1)}0`;
 }

@@ -1,28 +1,30 @@
 /**
- * The replicas that run a machine: this replica's leased record, and what the other records say about their code, their states and their clocks.
+ * The replicas that run a machine: this replica's leased record, and what the other records say about their code and their clocks.
  */
 
 import { pause } from "@quorate/foundation";
-import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
+import { clockSkewMsMax } from "@quorate/machine";
 import { versionsOf } from "@quorate/machine/define";
 import { onAbort } from "../../abort.ts";
 import { retryDelayMs } from "../../backoff.ts";
 import { type ClientError, toClientError } from "../../client-error.ts";
+import type { KeyValue } from "../../keys/key-value.ts";
 import { put, remove } from "../../keys/kv.ts";
 import { type Lease, releaseTimeoutMs } from "../../leases/lease.ts";
 import type { LeaseUse } from "../../leases/shared-leases.ts";
 import { type KeyChange, Mirror } from "../mirror.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
+import { stopCauseOf } from "./machine-keys.ts";
 import { machineKeys, type ReplicaRecord, readReplicaRecord } from "./machine-layout.ts";
 
 /** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
   readonly isSelf: boolean;
+  /** Whether it runs release 0.7.0. */
+  readonly isFormer: boolean;
   readonly createRevision: number;
   readonly seenMs: number;
 };
-
-type Progress = Pick<ReplicaRecord, "batches" | "vote" | "migrationFailure">;
 
 const decoder = new TextDecoder();
 
@@ -33,8 +35,13 @@ export class RunningReplicas {
   all: readonly RunningReplica[] = [];
   /** Names this replica in the log. The name includes the revision of the first record, because processes can draw the same random numbers. */
   proposer = "";
-  /** Names the migration for which commands wait; null if there is none. */
-  pauseHolder: string | null = null;
+  /** The replicas that serve the machine, oldest first. */
+  serving: readonly RunningReplica[] = [];
+  /** Whether a replica of release 0.7.0 has a record, and whether one is migrating the state. */
+  hasFormer = false;
+  isPaused = false;
+  /** An operator's request for an activation. */
+  request: KeyValue | null = null;
   /** The lease of this replica's record; null while it has none. */
   lease: Lease | null = null;
   /** Why the latest write of the record failed; null after a success. */
@@ -43,16 +50,16 @@ export class RunningReplicas {
   readonly ended: Promise<void>;
   private readonly context: MachineContext;
   private readonly key: string;
-  private readonly progress: () => Progress;
+  private misfit: ClientError | null = null;
+  private migrationFailure: string | null = null;
   private readonly byKey = new Map<string, RunningReplica>();
   /** Aborted when the record should be written again. */
   private outdated = new AbortController();
   private writtenWallMs = 0;
 
-  constructor(context: MachineContext, progress: () => Progress) {
+  constructor(context: MachineContext) {
     this.context = context;
-    this.progress = progress;
-    this.key = context.prefix + machineKeys.replicas + context.id;
+    this.key = context.prefix + machineKeys.replicas + context.keys.id;
     this.mirror = new Mirror(context.coordinator, context.prefix + machineKeys.running, {
       probeEveryMs,
       afterChanges: (changes) => this.note(changes),
@@ -65,41 +72,26 @@ export class RunningReplicas {
     this.ended = this.keepRecord();
   }
 
-  /** Whether a replica is migrating the state. */
-  get isPaused(): boolean {
-    return this.pauseHolder !== null;
+  /** Whether the replica with this ID has a record. */
+  isRunning(id: string): boolean {
+    return this.byKey.has(this.context.prefix + machineKeys.replicas + id);
   }
 
-  /** The replicas that serve the machine, oldest first. */
-  get serving(): readonly RunningReplica[] {
-    return this.all.filter(({ stopped }) => stopped === null);
+  /** Reports why this replica's code cannot use the state, or null. */
+  noteMisfit(misfit: ClientError | null): void {
+    if (misfit?.message !== this.misfit?.message) this.publish();
+    this.misfit = misfit;
+  }
+
+  /** Reports why the latest migration has failed, or null. */
+  noteMigration(failure: string | null): void {
+    if (failure !== this.migrationFailure) this.publish();
+    this.migrationFailure = failure;
   }
 
   /** Requests another write of this replica's record. */
   publish(): void {
     this.outdated.abort();
-  }
-
-  /**
-   * The time for a batch; null if this replica's clock may be too far ahead. A record's time plus its age here is a lower bound of that
-   * replica's clock. A slow clock is raised to the majority's, or its commands' IDs would expire early.
-   */
-  stampMs(): number | null {
-    const { coordinator } = this.context;
-    const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
-    const others = this.serving.filter(({ isSelf }) => !isSelf).map((one) => one.wallMs + nowMs - one.seenMs);
-    const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others]));
-    return wallMs > agreedMs + clockSkewMsMax ? null : Math.max(1, wallMs, agreedMs);
-  }
-
-  /** Whether the records that were seen since a time prove that this replica's clock is too far ahead, whatever the other clocks show. */
-  isClockAhead(sinceMs: number): boolean {
-    const { coordinator } = this.context;
-    const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
-    const others = this.serving
-      .filter(({ isSelf }) => !isSelf)
-      .map((one) => (one.seenMs > sinceMs ? one.wallMs + nowMs - one.seenMs : wallMs));
-    return wallMs > majorityTimeMs([wallMs, ...others]) + clockSkewMsMax;
   }
 
   private note(changes: readonly KeyChange[]): void {
@@ -108,18 +100,22 @@ export class RunningReplicas {
       const key = decoder.decode(bytes);
       const record = keyValue && readReplicaRecord(keyValue.text());
       const isSelf = key === this.key;
-      if (key === prefix + machineKeys.pause) this.pauseHolder = keyValue?.text() ?? null;
+      if (key === prefix + machineKeys.pause) this.isPaused = keyValue !== null;
+      else if (key === prefix + machineKeys.request) this.request = keyValue;
       else if (keyValue === null || record === null) {
         if (this.byKey.delete(key) && isSelf) this.publish();
       } else {
         const { createRevision } = keyValue;
-        this.byKey.set(key, { ...record, isSelf, createRevision, seenMs: coordinator.clock.now() });
+        const isFormer = key.startsWith(prefix + machineKeys.formerReplicas);
+        this.byKey.set(key, { ...record, isSelf, isFormer, createRevision, seenMs: coordinator.clock.now() });
         // The writer cannot tell an old record from a slow clock, so it needs a new one.
         const isAhead = record.wallMs > this.writtenWallMs + clockSkewMsMax / 2;
-        if (!isSelf && (isAhead || keyValue.version === 1)) this.publish();
+        if (!isSelf && !isFormer && (isAhead || keyValue.version === 1)) this.publish();
       }
     }
     this.all = [...this.byKey.values()].sort((one, other) => one.createRevision - other.createRevision);
+    this.serving = this.all.filter(({ stopped }) => stopped === null);
+    this.hasFormer = this.all.some(({ isFormer }) => isFormer);
     this.context.notify();
   }
 
@@ -131,8 +127,6 @@ export class RunningReplicas {
       try {
         use = await sharedLeases.use(coordinator.ttlSeconds(undefined), { signal: lifetime });
         use.own(this.key);
-        // The checkpointer puts this key with the same lease, and deletes it by itself.
-        use.own(this.context.prefix + machineKeys.pause);
         await this.writeWhileHeld(use.lease, () => void (failures = 0));
         if (lifetime.aborted)
           await remove(caller, this.key, { timeoutMs: releaseTimeoutMs, repeatable: true });
@@ -163,7 +157,7 @@ export class RunningReplicas {
           repeatable: true,
           signal: lifetime,
         });
-        this.proposer ||= `${this.context.id}.${revision.toString(36)}`;
+        this.proposer ||= `${this.context.keys.id}.${revision.toString(36)}`;
         [this.lease, this.error] = [lease, null];
         onWritten();
         this.context.notify();
@@ -177,26 +171,23 @@ export class RunningReplicas {
 
   /** A late write or a restore can bring back an earlier record. */
   private isRecordCurrent(): boolean {
-    const stored = this.byKey.get(this.key);
-    const { batches, vote } = this.progress();
-    return (
-      this.context.serving.aborted ||
-      (stored?.batches === batches && JSON.stringify(stored.vote) === JSON.stringify(vote))
-    );
+    return this.context.serving.aborted || this.byKey.get(this.key)?.wallMs === this.writtenWallMs;
   }
 
   private record(): ReplicaRecord {
-    const { coordinator, definition, serving } = this.context;
-    const names = versionsOf(definition).map(
+    const { coordinator, code, serving } = this.context;
+    const names = versionsOf(code.newest).map(
       ({ version, commands }) => [version, Object.keys(commands)] as const,
     );
+    const stopped = serving.aborted ? toClientError(serving.reason) : this.misfit;
     return {
       replica: coordinator.replica,
-      version: definition.version,
+      version: code.newest.version,
+      migratesTo: code.migratesTo,
       commands: Object.fromEntries(names),
-      ...this.progress(),
-      stopped: serving.aborted ? toClientError(serving.reason).message : null,
-      stopCause: this.context.stopCause,
+      migrationFailure: this.migrationFailure,
+      stopped: stopped?.message ?? null,
+      stopCause: stopped && stopCauseOf(stopped),
       wallMs: coordinator.wallMs(),
     };
   }

@@ -1,12 +1,9 @@
 /**
- * A state machine of the application's own, which every replica runs in memory from a log in the store.
+ * A state machine of the application's own. A command runs on the replica that proposes it, and all replicas apply its changes from a log
+ * in the store.
  */
 
 import {
-  type AppliedBatch,
-  type Batch,
-  copyValue,
-  decodeBatch,
   encodeCommand,
   findIdProblem,
   isInCommand,
@@ -21,21 +18,23 @@ import { checkFunction, checkOptions, type Rules, rule } from "../../arguments.t
 import { withinText } from "../../calls/call-failure.ts";
 import { within } from "../../calls/within.ts";
 import { ClientError, problemOf, toClientError } from "../../client-error.ts";
-import type { KeyValue } from "../../keys/key-value.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
-import { Checkpointer } from "./checkpointer.ts";
-import type { LocalState } from "./local-state.ts";
+import { HeadWriter } from "./head-writer.ts";
+import type { AppliedEntry, LocalState } from "./local-state.ts";
 import { LogFollower } from "./log-follower.ts";
 import { MachineContext } from "./machine-context.ts";
-import { stateBytesMax } from "./machine-layout.ts";
-import { type Proposal, Proposer } from "./proposer.ts";
+import { inactiveError, outcomeError } from "./machine-errors.ts";
+import { stopCauseOf } from "./machine-keys.ts";
+import { shapeOf } from "./machine-layout.ts";
+import { Maintainer } from "./maintainer.ts";
+import { Proposer } from "./proposer.ts";
 import { RunningReplicas } from "./running-replicas.ts";
 
 /** Options of `machine`. */
 export type SharedMachineOptions = {
   /**
-   * Receives the reason why this replica has stopped serving the machine, failed migrations, and the errors that listeners throw.
+   * Receives the reason why this replica does not serve the machine, the errors of its background work, and those that listeners throw.
    * Default: the client's `onEvent`, or else a process warning.
    */
   readonly onError?: ErrorListener;
@@ -52,7 +51,7 @@ export type MachineCallOptions = {
 /** Options of a shared machine's `propose`. */
 export type MachineProposeOptions = MachineCallOptions & {
   /**
-   * Identifies the command, in up to 200 characters. For ten minutes, a repeat at any replica returns the first outcome and changes
+   * Identifies the command, in up to 200 characters. For at least ten minutes, a repeat at any replica returns the first outcome and changes
    * nothing. A repeat with another command or input is rejected. Default: each call is a new command.
    */
   readonly id?: string | undefined;
@@ -65,8 +64,8 @@ export type MachineReadOptions = MachineCallOptions & {
 };
 
 /**
- * A command that has taken effect, with its input, its result and its context. If `command` is null, the whole state was loaded again,
- * after a restore, a switch of the version or a long interruption, and any part of it may have changed.
+ * A command that has taken effect, with its input, its result and its context. If `command` is null, any part of the state may have
+ * changed: it was loaded again after a restore, a migration or a long interruption, or another replica has run a command that this code lacks.
  */
 export type MachineChange<Commands> =
   | {
@@ -95,8 +94,8 @@ const readRules: Rules<MachineReadOptions> = {
 };
 
 /**
- * A replicated state machine from `defineMachine`. Every replica that has opened it applies the same commands in the same order. Its calls
- * throw ClientError `closed`, `no-quorum`, or `machine-stopped` if this replica's code or state does not match the others'.
+ * A replicated state machine from `defineMachine`. Every replica that has opened it has the same state, whatever its code. Its calls throw
+ * ClientError `closed`, `no-quorum`, or `machine-stopped` if this replica's code lacks the active version or its heap is too small.
  */
 export class SharedMachine<State, Commands> implements AsyncDisposable {
   /** The machine's name. */
@@ -104,9 +103,11 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   private readonly context: MachineContext;
   private readonly follower: LogFollower;
   private readonly replicas: RunningReplicas;
-  private readonly checkpointer: Checkpointer;
   private readonly proposer: Proposer;
+  private readonly maintainer: Maintainer;
   private readonly listeners = new Set<(change: MachineChange<Commands>) => unknown>();
+  /** The message of the latest misfit that was reported; null until the machine is open. */
+  private reported: string | null = null;
   private closed: Promise<void> | null = null;
 
   /** Use `client.machine`. */
@@ -124,9 +125,14 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     try {
       await machine.load();
     } catch (error) {
-      await machine.close();
-      throw explain(error, context.subject);
+      // Older code must open even a machine of format 1, or a rollback would keep the replica's member from starting.
+      if (!isOlderCode(error, context)) {
+        await machine.close();
+        throw explain(error, context.subject);
+      }
     }
+    machine.reported = "";
+    machine.reportMisfit();
     onAbort(context.serving, () => context.lifetime.aborted || context.report(context.serving.reason));
     return machine;
   }
@@ -139,36 +145,36 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   ) {
     const context = new MachineContext(coordinator, name, definition, options.onError);
     const remove = coordinator.shutdown.add("rest", { subject: context.subject, stop: () => this.close() });
+    const headWriter = new HeadWriter(context);
+    const replicas = new RunningReplicas(context);
+    const follower = new LogFollower(context, {
+      onEntry: (entry) => this.noteEntry(entry),
+      onLoad: (state) => this.noteLoad(state),
+      // A replica of release 0.7.0 could not open the present format.
+      create: () => headWriter.create(replicas.hasFormer || coordinator.memberReleases === "mixed" ? 1 : 2),
+    });
+    const proposer = new Proposer(context, follower, replicas);
     this.name = name;
     this.context = context;
-    this.follower = new LogFollower(context, {
-      onBatch: (batch, applied, stored) => this.noteBatch(batch, applied, stored),
-      onLoad: (state) => this.noteLoad(state),
-    });
-    this.replicas = new RunningReplicas(context, () => ({
-      batches: this.follower.state?.batches ?? 0,
-      vote: this.checkpointer.vote,
-      migrationFailure: this.checkpointer.migrationFailure,
-    }));
-    this.checkpointer = new Checkpointer(context, this.follower, this.replicas);
-    this.proposer = new Proposer(context, this.follower, this.replicas, (proposal, state) =>
-      this.admit(proposal, state),
-    );
-    void this.replicas.ended.then(remove);
+    this.follower = follower;
+    this.replicas = replicas;
+    this.proposer = proposer;
+    this.maintainer = new Maintainer({ context, follower, replicas, proposer, headWriter });
+    void replicas.ended.then(remove);
   }
 
-  /** The active version of the machine, as far as this replica knows. */
+  /** The active version of the machine, as far as this replica knows. A version without a `migrate` is active at once. */
   get version(): number {
-    return this.state.head.version;
+    return this.follower.state?.version ?? this.context.head?.version ?? 0;
   }
 
   /**
-   * Runs a command on every replica, exactly once, and resolves with a copy of its result when this replica has applied it. One replica's
-   * commands take effect in the order of the calls. The call retries until its timeout. If its error then has the `outcome` `unknown`,
-   * repeat it with the same `id`.
+   * Runs a command on this replica, and resolves with a copy of its result when its changes are durable and this replica has applied them.
+   * The command takes effect once, but may run several times before that. One replica's commands take effect in the order of the calls.
+   * The call retries until its timeout. If its error then has the `outcome` `unknown`, repeat it with the same `id`.
    * @throws ClientError `command-failed` if the command threw and so changed nothing, with that error as `cause`; `version-inactive` if
-   * a running replica lacks the command; `too-large` if the input exceeds 1 MiB, or the command would grow a full state;
-   * `failed-precondition` if this replica's clock is ahead; `invalid`; `busy`
+   * the command needs a `migrate` that has not run; `too-large` if the input or the result exceeds 1 MiB, or the command would grow a full
+   * state; `failed-precondition` if this replica's clock is ahead of the others', on etcd; `invalid`; `busy`
    */
   propose<Name extends keyof Commands & string>(
     name: Name,
@@ -180,7 +186,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     if (isInCommand())
       throw new ClientError(
         "invalid",
-        "a command or a migration must not propose, because every replica would",
+        "a command or a migration must not propose, because it may run several times",
         {
           remedy: "propose after it has returned",
         },
@@ -190,21 +196,21 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
 
   /**
    * Runs a synchronous query on the state, and resolves with a copy of its result. By default, the state has every command that any
-   * replica had completed before the call. Changes to the state are undone. Until this code's version is active, the query gets a
+   * replica had completed before the call. Changes to the state are discarded. Until this code's version is active, the query gets a
    * migrated copy.
    * @throws what the query or that migration throws; ClientError
    */
   async read<Value>(query: (state: State) => Value, options: MachineReadOptions = {}): Promise<Value> {
     checkFunction("the query of a read", query);
     checkOptions("a machine's read", options, readRules);
-    this.checkServing();
+    this.checkOpen();
     if (options.consistency !== "stale") await this.limit(this.follower.sync(), "no current state", options);
-    this.checkServing();
-    const { runner, migrations } = this.state;
-    if (!runner.needsMigration(runner.machine)) return runner.query(query);
+    const state = this.checkServing();
+    const { code } = this.context;
+    if (code.migratesTo <= shapeOf(state.head)) return state.query(query);
     const migration = await within(
       this.context.coordinator.caller,
-      migrations.migrate(runner.machine),
+      state.migrations.migrate(code.newest),
       "the state was not migrated in time",
       {
         signal: options.signal,
@@ -225,27 +231,41 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   }
 
   /**
-   * Resolves when this code's version is active, which it becomes once all running replicas have it.
-   * @throws ClientError `version-inactive` at the timeout, which names the replicas that lack the version or the migration that fails
+   * Runs this code's `migrate`, and so makes its version active on all replicas. Commands wait meanwhile. It also converts a machine of
+   * release 0.7.0. Call it when a deploy is complete, and never at a replica's start: older code cannot use the machine afterwards. It does
+   * nothing if the version is active. By default, only its single requests have a timeout.
+   * @throws ClientError `version-inactive` if a running replica lacks the version or `migrate` fails; the former version then stays active
+   */
+  async activate(options: MachineCallOptions = {}): Promise<void> {
+    checkOptions("activate", options, callRules);
+    this.checkOpen();
+    const ended = new AbortController();
+    try {
+      const timeoutMs = options.timeoutMs ?? Number.POSITIVE_INFINITY;
+      await this.limit(this.maintainer.activate(ended.signal), "no activation", { ...options, timeoutMs });
+    } finally {
+      ended.abort();
+    }
+  }
+
+  /**
+   * Resolves when this code's version is active. A version with a `migrate` becomes active only by {@link activate} at some replica, or by
+   * `quorate machine activate`.
+   * @throws ClientError `version-inactive` at the timeout, which names the replicas that lack the version or the migration that has failed
    */
   async waitForVersion(options: MachineCallOptions = {}): Promise<void> {
     checkOptions("waitForVersion", options, callRules);
     const { context } = this;
-    const { version } = context.definition;
     let isOver = false;
     try {
       await this.limit(
-        context.until(() => isOver || this.version >= version),
-        "no switch",
+        context.until(() => isOver || this.version >= context.code.newest.version),
+        "no activation",
         options,
       );
     } catch (cause) {
-      const reason = this.findSwitchObstacle(version);
-      if (reason === null || toClientError(cause).code === "canceled") throw cause;
-      throw new ClientError(
-        "version-inactive",
-        `version ${version} of ${context.subject} is not active: ${reason}`,
-      );
+      if (toClientError(cause).code !== "no-quorum") throw cause;
+      throw inactiveError(context, null, this.replicas.serving);
     } finally {
       isOver = true;
       context.notify();
@@ -272,16 +292,13 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     return this.close();
   }
 
-  private get state(): LocalState {
-    return this.follower.state as LocalState;
-  }
-
-  /** The record comes first, so that no switch passes a replica that has loaded the former version. Each request has its own timeout. */
+  /** The record comes first, so that no migration passes a replica that has loaded the former version. Each request has its own timeout. */
   private async load(): Promise<void> {
     const { context, follower, replicas } = this;
     const { requestTimeoutMs } = context.coordinator.caller.settings;
     await context.until(() => replicas.lease !== null || replicas.error !== null);
-    if (replicas.error !== null) throw replicas.error;
+    // Reads work at the store's quota. The record follows when there is room.
+    if (replicas.error !== null && replicas.error.code !== "no-space") throw replicas.error;
     await replicas.mirror.sync(requestTimeoutMs);
     follower.start();
     await this.limit(
@@ -292,13 +309,18 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     await context.until(() => follower.isFollowing || follower.error !== null);
     context.serving.throwIfAborted();
     if (follower.error !== null) throw follower.error;
+    const { misfit, head } = follower.state as LocalState;
+    // Newer code that has dropped the active version halts its deploy.
+    if (misfit !== null && head.version < context.code.oldest.version) throw misfit;
+    await this.maintainer.start();
   }
 
   private async send(name: string, input: unknown, options: MachineProposeOptions): Promise<unknown> {
     checkOptions("propose", options, proposeRules);
-    const { subject, definition, coordinator } = this.context;
+    const { subject, code, coordinator } = this.context;
     const { id, signal } = options;
-    this.checkServing();
+    const definition = code.newest;
+    this.checkOpen();
     if (!Object.hasOwn(definition.commands, name))
       throw new ClientError(
         "invalid",
@@ -334,82 +356,35 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
       });
     }
     if (outcome.kind === "returned") return outcome.value;
-    if (outcome.kind === "threw")
-      throw new ClientError("command-failed", `the command ${name} failed: ${outcome.message}`, {
-        cause: outcome.cause,
-      });
-    if (outcome.kind === "rejected" && outcome.reason === "full") {
-      const [limit, alternative] =
-        this.state.isFull || this.context.hasMemory
-          ? [`${stateBytesMax / 2 ** 20} MiB`, ""]
-          : ["the client's memory budget", ", or raise Node's --max-old-space-size"];
-      throw new ClientError(
-        "too-large",
-        `the state of ${subject} exceeds ${limit}, and ${name} would grow it`,
-        {
-          remedy: `run commands that remove data${alternative}`,
-        },
-      );
-    }
-    throw new ClientError("invalid", `the id "${id}" was used for another command or input`, {
-      remedy: "give each command its own id",
-    });
+    throw outcomeError(this.context, { name, id }, outcome, this.replicas.serving);
   }
 
-  /** A command is written only if no running replica would have to stop at it. */
-  private admit({ name, id }: Proposal, { runner, head }: LocalState): ClientError | string | null {
-    const { subject, definition, coordinator } = this.context;
-    const { dispute } = this.checkpointer;
-    if (dispute !== null) return dispute;
-    if (!runner.has(name)) {
-      const problem = `the command ${name} needs version ${definition.version} of ${subject}, which is not active`;
-      const reason = this.findSwitchObstacle(head.version + 1);
-      return reason === null ? problem : new ClientError("version-inactive", `${problem}: ${reason}`);
-    }
-    const lacking = this.replicas.all.find(
-      ({ commands, stopped }) => stopped === null && commands[head.version]?.includes(name) === false,
-    );
-    if (lacking !== undefined)
-      return new ClientError(
-        "version-inactive",
-        `replica ${lacking.replica} of ${subject} lacks the command ${name}`,
-        {
-          remedy: "propose it when all replicas have the new code",
-        },
-      );
-    if (id === undefined || runner.ledger.hasRoom(id, coordinator.wallMs(), this.context.hasMemory))
-      return null;
-    return new ClientError("busy", `${subject} has no room for more IDs until earlier ones expire`, {
-      remedy: "use shorter IDs and smaller results, or give an id only to commands that may be repeated",
-      isTransient: true,
-    });
-  }
-
-  /** What keeps a version from becoming active; null if the switch only needs time. */
-  private findSwitchObstacle(version: number): string | null {
-    const lagging = this.replicas.serving.filter((one) => one.version < version);
-    if (lagging.length === 0) return this.checkpointer.migrationFailure;
-    return lagging.map((one) => `replica ${one.replica} has version ${one.version}`).join("; ");
-  }
-
-  private noteBatch(batch: Batch, { outcomes, firstIndex }: AppliedBatch, stored: KeyValue): void {
-    if (this.listeners.size > 0) {
-      const { nowMs } = this.state.runner.ledger;
-      // The commands may have changed their inputs, and the callers may change their results.
-      for (const [at, { name, input }] of decodeBatch(stored.value).commands.entries()) {
-        const outcome = outcomes[at];
-        if (outcome?.kind !== "returned" || outcome.isRepeat) continue;
-        const result = copyValue("the result", outcome.value);
-        this.emit({ command: name, input, result, index: firstIndex + at, nowMs } as MachineChange<Commands>);
+  private noteEntry(entry: AppliedEntry): void {
+    const { commands } = this.context.code.newest;
+    if (this.listeners.size > 0 && this.follower.state?.misfit === null)
+      for (const effect of entry.effects()) {
+        const { command, index, nowMs } = effect;
+        this.emit(
+          Object.hasOwn(commands, command)
+            ? (effect as MachineChange<Commands>)
+            : { command: null, index, nowMs },
+        );
       }
-    }
-    this.proposer.noteBatch(batch, outcomes);
+    this.proposer.noteEntry(entry);
   }
 
   private noteLoad(state: LocalState): void {
-    const { index, nowMs } = state.runner.ledger;
     this.proposer.noteLoad(state);
-    this.emit({ command: null, index, nowMs });
+    this.replicas.noteMisfit(state.misfit);
+    this.reportMisfit();
+    if (state.misfit === null) this.emit({ command: null, index: state.ledger.index, nowMs: state.nowMs });
+  }
+
+  private reportMisfit(): void {
+    const misfit = this.follower.state?.misfit ?? null;
+    if (this.reported === null || this.reported === (misfit?.message ?? "")) return;
+    this.reported = misfit?.message ?? "";
+    if (misfit !== null) this.context.report(misfit);
   }
 
   private emit(change: MachineChange<Commands>): void {
@@ -432,16 +407,28 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     }
   }
 
-  private checkServing(): void {
+  private checkOpen(): void {
     this.context.serving.throwIfAborted();
     if (this.closed !== null) throw this.closedError();
-    const { dispute } = this.checkpointer;
-    if (dispute !== null) throw dispute;
+  }
+
+  private checkServing(): LocalState {
+    this.checkOpen();
+    const state = this.follower.state as LocalState;
+    if (state.misfit !== null) throw state.misfit;
+    return state;
   }
 
   private closedError(): ClientError {
     return new ClientError("closed", `${this.context.subject} is closed`);
   }
+}
+
+function isOlderCode(error: unknown, { head, code }: MachineContext): boolean {
+  const cause = stopCauseOf(toClientError(error));
+  return (
+    cause === "missing-command" || (cause === "wrong-version" && (head?.version ?? 0) > code.newest.version)
+  );
 }
 
 function asInvalid<Value>(work: () => Value): Value {

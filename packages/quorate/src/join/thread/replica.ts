@@ -17,7 +17,13 @@ import type { RunRecord } from "../directory/data-fate.ts";
 import { type EndedProcess, freeHolds } from "../holds/free-holds.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import { isTag } from "../holds/process-leases.ts";
-import { type ClusterStatus, stateOf, statusOf, withoutMember } from "../protocol/cluster-status.ts";
+import {
+  type ClusterStatus,
+  releasesOf,
+  stateOf,
+  statusOf,
+  withoutMember,
+} from "../protocol/cluster-status.ts";
 import { ClientRole } from "./client-role.ts";
 import { findUnreported } from "./unreported-schedules.ts";
 
@@ -359,7 +365,12 @@ export class Replica {
       {
         ...statusOf(member),
         ...(origin && { origin }),
-        holds: { tokenFloor: this.tokenFloor, resumedAtMs: member.life?.resumedAtMs(), ...prospects },
+        holds: {
+          tokenFloor: this.tokenFloor,
+          resumedAtMs: member.life?.resumedAtMs(),
+          releases: releasesOf(member),
+          ...prospects,
+        },
       },
       addressesOf(member),
     );

@@ -1,0 +1,93 @@
+/**
+ * One replica's state of a shared machine. Only entries of the log change it, and they need none of the application's code.
+ *
+ * A checkpoint is a snapshot of `machine-format.ts`, whose value is a pair: the state, and the IDs of its fields.
+ */
+
+import type { DecodedEntry } from "./change-entry.ts";
+import { applyChanges } from "./change-record.ts";
+import { CommandLedger } from "./command-ledger.ts";
+import type { MachineVersion } from "./define-machine.ts";
+import { frameLedger, StateDecoder, StateEncoder } from "./machine-format.ts";
+import { type Migration, stepSizeMax, stepSizes } from "./migration.ts";
+import { StateReaders } from "./state-readers.ts";
+
+/** Encodes a state as it was at one moment. `next` returns null at the end, and the sizes are those of the state so far. */
+export type CheckpointReader = {
+  next(): Uint8Array | null;
+  close(): void;
+  sizes(): { readonly stateBytes: number; readonly heapBytes: number };
+};
+
+/** See the top of this file. */
+export class ChangeState {
+  readonly value: object;
+  /** The IDs of the fields that the state has been given; see `initial-fields.ts`. */
+  readonly fields: Set<string>;
+  /** Its clock is the entries' age. */
+  readonly ledger: CommandLedger;
+  private readonly readers = new StateReaders(stepSizeMax);
+
+  constructor(value: object, fields: Iterable<string>, ledger = new CommandLedger()) {
+    this.value = value;
+    this.fields = new Set(fields);
+    this.ledger = ledger;
+  }
+
+  /** Decodes a checkpoint whose chunks may be split anywhere. `finish` throws FormatError. */
+  static restore(): { write(chunk: Uint8Array): void; finish(): ChangeState } {
+    const decoder = new StateDecoder("snapshot");
+    return {
+      write: (chunk) => decoder.write(chunk),
+      finish() {
+        const { state, ledger } = decoder.finish();
+        const [value, fields] = state.value as readonly [object, readonly string[]];
+        return new ChangeState(value, fields, ledger);
+      },
+    };
+  }
+
+  /** @throws FormatError, and the state is then unusable */
+  apply(entry: DecodedEntry): void {
+    const { value, ledger, readers } = this;
+    ledger.advance(entry.ageMs);
+    for (const field of entry.fields) this.fields.add(field);
+    const apply = (changes: Uint8Array): void => {
+      if (changes.length > 0) readers.forgetMigrations();
+      applyChanges(value, changes, readers.beforeChange);
+    };
+    apply(entry.filling);
+    for (const { id, check, outcome, changes } of entry.commands) {
+      apply(changes);
+      if (id !== "") ledger.record(id, check, new Uint8Array(outcome));
+    }
+    ledger.index = entry.firstIndex + entry.commands.length - 1;
+    ledger.recordBatch(entry.proposer, entry.serial, new Uint8Array(entry.outcomes));
+  }
+
+  /** The migration of the present state, which has the shape of a version. See `StateReaders.migrationOf`. */
+  migrationTo(shape: number, machine: MachineVersion): Migration {
+    return this.readers.migrationOf({ version: shape, value: this.value }, 0, machine);
+  }
+
+  /** If the value belongs to another state that may change, pass that state's `track`. */
+  checkpoint(track = (encoder: StateEncoder): void => this.readers.track(encoder)): CheckpointReader {
+    const ledger = frameLedger(this.ledger.encode());
+    const encoder = new StateEncoder({ version: 0, value: [this.value, [...this.fields]] }, "the state", 0);
+    track(encoder);
+    return checkpointReader(ledger, encoder, stepSizes(stepSizeMax));
+  }
+}
+
+/** The blocks of a ledger, followed by a state. */
+export function checkpointReader(
+  ledger: Iterator<Uint8Array, void>,
+  encoder: StateEncoder,
+  nextSize: () => number,
+): CheckpointReader {
+  return {
+    next: () => ledger.next().value ?? encoder.next(nextSize()),
+    close: () => encoder.close(),
+    sizes: () => ({ stateBytes: encoder.bytes, heapBytes: encoder.heapBytes }),
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * Tells whether a repeat of an `id` has the same command and input as the first call. On its way, a repeat may have passed a queue or a
+ * database. So the order of keys does not count, nor does whether equal objects are one object, or a property whose value is undefined.
+ */
+
+import { ByteWriter, crc32c } from "@quorate/foundation/bytes";
+import { classOf } from "./define-machine.ts";
+import { contentsOf, isLeaf, writePrimitive } from "./value-codec.ts";
+
+/** `input` is a decoded value. The checksum is stored, so its rules must not change. */
+export function inputChecksum(name: string, input: unknown): number {
+  const writer = new ByteWriter();
+  /** An object whose contents are still being visited has the sum 0, which ends a cycle. */
+  const sums = new Map<unknown, number>();
+  const write = (value: unknown): ByteWriter => {
+    if (isObject(value)) writer.u8(255).u32(sums.get(value) ?? 0);
+    else writePrimitive(writer, value);
+    return writer;
+  };
+  const sumOf = (object: object): number => {
+    const kind = classOf(object);
+    if (isLeaf(object)) {
+      writer.reset().text(kind);
+      return crc32c((object instanceof Uint8Array ? writer.raw(object) : write(object.getTime())).view());
+    }
+    const { keys, values } = contentsOf(object);
+    const parts = new Uint32Array(values.length);
+    let count = 0;
+    for (const [at, value] of values.entries()) {
+      if (value === undefined && kind === "Object") continue;
+      writer.reset();
+      write(keys?.[at]);
+      parts[count++] = crc32c(write(value).view());
+    }
+    writer.reset().text(kind);
+    for (const part of kind === "Array" ? parts : parts.subarray(0, count).sort()) writer.u32(part);
+    return crc32c(writer.view());
+  };
+  // Each object is on the stack twice: first for its contents, and then for itself.
+  const stack = isObject(input) ? [{ object: input, isLast: false }] : [];
+  for (let top = stack.pop(); top !== undefined; top = stack.pop()) {
+    const { object, isLast } = top;
+    if (isLast) sums.set(object, sumOf(object));
+    if (sums.has(object)) continue;
+    sums.set(object, 0);
+    stack.push({ object, isLast: true });
+    if (!isLeaf(object))
+      for (const value of contentsOf(object).values)
+        if (isObject(value)) stack.push({ object: value, isLast: false });
+  }
+  writer.reset().text(name);
+  return crc32c(write(input).view());
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}

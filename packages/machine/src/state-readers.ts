@@ -1,0 +1,50 @@
+/**
+ * The snapshots and migrations that read a state in steps, while commands change it.
+ */
+
+import type { MachineVersion } from "./define-machine.ts";
+import type { StateEncoder, VersionedState } from "./machine-format.ts";
+import { Migration } from "./migration.ts";
+
+/** See the top of this file. */
+export class StateReaders {
+  private readonly firstStepSize: number;
+  /** The migrations of the present state, complete or not, by version. */
+  private readonly migrations = new Map<number, Migration>();
+  /** The encoders that may still read the state as it was. */
+  private encoders: readonly StateEncoder[] = [];
+
+  constructor(firstStepSize: number) {
+    this.firstStepSize = firstStepSize;
+  }
+
+  /** The migration of the present state. The caller must run it to its end, and must not change its result. */
+  migrationOf(state: VersionedState, changeCount: number, machine: MachineVersion): Migration {
+    let migration = this.migrations.get(machine.version);
+    if (migration === undefined || migration.hasFailed) {
+      migration = new Migration(state, changeCount, machine, this.firstStepSize);
+      this.migrations.set(machine.version, migration);
+      this.track(migration.source);
+    }
+    return migration;
+  }
+
+  track(encoder: StateEncoder): void {
+    this.encoders = [...this.encoders.filter(({ isDone }) => !isDone), encoder];
+  }
+
+  /** Must be called before an object of the state changes. */
+  readonly beforeChange = (value: object): void => {
+    for (const encoder of this.encoders) encoder.preserve(value);
+  };
+
+  /** Must be called when the state has changed. */
+  forgetMigrations(): void {
+    if (this.migrations.size > 0) this.migrations.clear();
+  }
+
+  /** For a state that is replaced, and so never changes again. */
+  forgetEncoders(): void {
+    this.encoders = [];
+  }
+}
