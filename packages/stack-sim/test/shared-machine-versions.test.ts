@@ -1,18 +1,75 @@
-/** `cluster.machine`: rolling deploys of new versions and new commands. */
+/** `cluster.machine`: deploys that edit, add and remove commands, add fields, and migrate the state. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defineMachine } from "@quorate/client";
+import { type ClientError, defineMachine } from "@quorate/client";
 import { withClients } from "./scripted-clients.ts";
-import { countOf, headOf, prefix, tally } from "./tally-machine.ts";
+import { countOf, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
 
 const commands = {
   add: (state: { total: number }, amount: number) => (state.total += amount),
   negate: (state: { total: number }) => (state.total = -state.total),
 };
 const second = tally.upgrade({ migrate: ({ count }: { count: number }) => ({ total: count }), commands });
+const initial = { count: 0, texts: new Map<string, string>() };
 
-test("shared machine: a version activates when the last old replica has left, and keeps state and IDs", () =>
+test("shared machine: commands keep their effect when they are edited or removed, and a new one works at once", () =>
+  withClients(async ({ start }) => {
+    const old = await start("old").client.machine("tally", tally);
+    await old.propose("add", 50, { id: "first" });
+    await old.propose("store", { key: "name", length: 1 });
+    const seen: unknown[] = [];
+    old.onChange(({ command }) => seen.push(command));
+    const edited = defineMachine({
+      initial,
+      commands: {
+        add: (state, amount: number) => (amount > 10 ? assert.fail("too many") : (state.count += amount)),
+        double: (state) => (state.count *= 2),
+      },
+    });
+    const a = await start("a").client.machine("tally", edited);
+    assert.deepEqual(await a.read((state) => state), { count: 50, texts: new Map([["name", "x"]]) });
+    assert.equal(await a.propose("add", 50, { id: "first" }), 50);
+    await assert.rejects(a.propose("add", 50), { code: "command-failed" });
+    assert.deepEqual([await a.propose("double"), await old.propose("add", 50)], [100, 150]);
+    assert.deepEqual(seen, [null, "add"]);
+    assert.equal(await countOf(await start("rolled-back").client.machine("tally", tally)), 150);
+  }));
+
+test("shared machine: a new field of initial gets its value once, and survives older code", () =>
+  withClients(async (scene) => {
+    const { client } = scene.start("a");
+    const old = await client.machine("tally", tally);
+    await old.propose("add", 5);
+    const withOffer = (percent: number) =>
+      defineMachine({
+        initial: { ...initial, offer: { percent } as { percent?: number } },
+        commands: { ...tally.commands, endOffer: ({ offer }) => delete offer.percent },
+      });
+    const [a, b] = [
+      await client.machine("tally", withOffer(10)),
+      await client.machine("tally", withOffer(20)),
+    ];
+    assert.deepEqual(await b.read(({ count, offer }) => [count, offer]), [5, { percent: 10 }]);
+    await a.propose("endOffer");
+    await Promise.all([a.close(), b.close()]);
+    await makeCheckpoint(scene, client, old);
+    assert.deepEqual(await (await client.machine("tally", withOffer(30))).read(({ offer }) => offer), {});
+  }));
+
+test("shared machine: a version without migrate is active at once, beside older code and code that begins with it", () =>
+  withClients(async ({ start }) => {
+    const old = await start("old").client.machine("tally", tally);
+    const twice = { add: (state: { count: number }, amount: number) => (state.count += 2 * amount) };
+    const a = await start("a").client.machine("tally", tally.upgrade({ commands: twice }));
+    await a.waitForVersion();
+    assert.deepEqual([await a.propose("add", 1), await old.propose("add", 1)], [2, 3]);
+    const trimmed = defineMachine({ version: 2, initial, commands: twice });
+    assert.equal(await (await start("b").client.machine("tally", trimmed)).propose("add", 1), 5);
+    assert.equal(await countOf(await start("c").client.machine("tally", tally)), 5);
+  }));
+
+test("shared machine: a migration runs only on request, once all running replicas have it, and keeps IDs", () =>
   withClients(async ({ start, sleep }) => {
     const old = await start("old").client.machine("tally", tally);
     await old.propose("add", 5, { id: "first" });
@@ -21,29 +78,51 @@ test("shared machine: a version activates when the last old replica has left, an
       await start("b").client.machine("tally", second),
     ];
     assert.deepEqual(await a.read((state) => state), { total: 5 });
-    const inactive = { code: "version-inactive", message: /replica old has version 1/ };
+    const inactive = { code: "version-inactive", outcome: "refused", message: /replica old has version 1/ };
     await assert.rejects(a.propose("negate"), inactive);
-    await assert.rejects(a.waitForVersion({ timeoutMs: 1000 }), inactive);
+    await assert.rejects(a.activate(), inactive);
+    await old.close();
+    await sleep(60_000);
+    await assert.rejects(a.waitForVersion(), {
+      code: "version-inactive",
+      message: /quorate machine activate/,
+    });
+    const trimmed = defineMachine({ version: 2, initial: { total: 0 }, commands });
+    await assert.rejects(start("early").client.machine("tally", trimmed), { message: /begins at version 2/ });
+
+    const seen: unknown[] = [];
+    a.onChange(({ result }) => seen.push(result));
     let added = 0;
     const adding = (async () => {
       for (; b.version === 1; added++) await b.propose("add", 1);
     })();
-    await sleep(200);
-    await old.close();
-    await Promise.all([a.waitForVersion(), adding]);
+    await sleep(50);
+    await Promise.all([a.activate(), b.activate(), b.waitForVersion(), adding]);
     assert.equal(await b.propose("add", 5, { id: "first" }), 5);
     assert.equal(await a.propose("negate"), -5 - added);
-    await assert.rejects(start("late").client.machine("tally", tally), {
-      code: "machine-stopped",
-      message: /version 2 is active/,
-    });
-    const trimmed = defineMachine({ version: 2, initial: { total: 0 }, commands });
+    assert.equal(seen.length, added + 2, "each command and the migration are reported");
     assert.equal(await (await start("c").client.machine("tally", trimmed)).propose("negate"), 5 + added);
   }));
 
-test("shared machine: a new machine runs the commands of its newest version at once", () =>
+test("shared machine: code from before a migration opens, and only its calls of that machine fail", () =>
   withClients(async ({ start }) => {
     const a = await start("a").client.machine("tally", second);
+    const errors: string[] = [];
+    const { client } = start("late");
+    const late = await client.machine("tally", tally, {
+      onError: (error) => errors.push((error as ClientError).code),
+    });
+    const stopped = { code: "machine-stopped", outcome: "refused", message: /version 2 is active/ };
+    await assert.rejects(late.propose("add", 1), stopped);
+    await assert.rejects(countOf(late), stopped);
+    assert.deepEqual([late.version, errors, await client.counter("hits").add()], [2, ["machine-stopped"], 1]);
+    assert.equal(await a.propose("add", 1), 1);
+  }));
+
+test("shared machine: a new machine starts at its newest version", () =>
+  withClients(async ({ start }) => {
+    const a = await start("a").client.machine("tally", second);
+    assert.equal(a.version, 2);
     assert.deepEqual(
       await Promise.all([a.propose("add", 2), a.propose("negate"), a.propose("add", 1)]),
       [2, -2, -1],
@@ -63,11 +142,11 @@ test("shared machine: a migration cannot propose", () =>
       commands: tally.commands,
     });
     const a = await client.machine("tally", proposing);
-    await assert.rejects(a.waitForVersion(), { message: /or a migration must not propose/ });
+    await assert.rejects(a.activate(), { message: /or a migration must not propose/ });
     assert.equal(await other.propose("add", 0), 0);
   }));
 
-test("shared machine: a failed migration leaves the old version active, and is tried again", () =>
+test("shared machine: a failed migration leaves the old version active, and can be requested again", () =>
   withClients(async ({ start }) => {
     const errors: Error[] = [];
     const picky = tally.upgrade({
@@ -76,79 +155,35 @@ test("shared machine: a failed migration leaves the old version active, and is t
       commands,
     });
     const a = await start("a").client.machine("tally", picky, { onError: (error) => errors.push(error) });
-    await assert.rejects(a.waitForVersion(), {
-      code: "version-inactive",
-      message: /migration to version 2 fails: nothing counted/,
-    });
+    const failure = { code: "version-inactive", message: /migration to version 2 fails: nothing counted/ };
+    await assert.rejects(a.activate(), failure);
+    await assert.rejects(a.waitForVersion(), failure);
     assert.deepEqual([a.version, errors.length, await a.propose("add", 4)], [1, 1, 4]);
-    await a.waitForVersion();
+    await a.activate();
     assert.equal(await a.propose("negate"), -4);
   }));
 
-test("shared machine: commands resume if the migrating replica dies, and an old replica that appears prevents the switch", async () => {
-  for (const dies of [true, false])
-    await withClients(async ({ start, until, sleep }) => {
+for (const dies of [true, false])
+  test(`shared machine: ${dies ? "commands resume if the migrating replica dies" : "an old replica that appears prevents the migration"}`, () =>
+    withClients(async ({ start, until, sleep }) => {
       const [one, { client }] = [start("a"), start("old")];
-      const first = await client.machine("tally", tally);
-      await one.client.machine("tally", second);
-      await sleep(1000);
+      await (await client.machine("tally", tally)).close();
+      const a = await one.client.machine("tally", second);
       let resume = null as (() => void) | null;
-      // Its vote comes after the pause has begun, and before the migration.
-      one.onNext("Put", (send) => new Promise<void>((resolve) => (resume = resolve)).then(send));
-      await first.close();
+      const holdWhileTurn = (): void =>
+        one.onNextTxn(async (send) => {
+          if ((await client.count({ prefix: `${prefix}turn/` })) === 0) holdWhileTurn();
+          else await new Promise<void>((resolve) => (resume = resolve));
+          return send();
+        });
+      holdWhileTurn();
+      const activation = a.activate().catch((error: Error) => error.message);
       await until(() => resume !== null);
-      assert.notEqual(await client.get(`${prefix}running/pause`), null);
       const old = await client.machine("tally", tally);
       if (dies) one.process.kill();
       else resume?.();
-      assert.equal(await old.propose("add", 1, { timeoutMs: 30_000 }), 1);
+      assert.equal(await old.propose("add", 1, { timeoutMs: 15_000 }), 1);
       await sleep(10_000);
       assert.deepEqual([(await headOf(client)).version, await countOf(old)], [1, 1]);
-    });
-});
-
-test("shared machine: a command is rejected while a replica lacks it, and stops a replica that meets it later", () =>
-  withClients(async ({ start, sleep }) => {
-    const extended = defineMachine({
-      initial: { count: 0, texts: new Map<string, string>() },
-      commands: { ...tally.commands, double: (state) => (state.count *= 2) },
-    });
-    const cutOff = start("old");
-    const old = await cutOff.client.machine("tally", tally);
-    const a = await start("a").client.machine("tally", extended);
-    await a.propose("add", 1);
-    await assert.rejects(a.propose("double"), {
-      code: "version-inactive",
-      outcome: "refused",
-      message: /replica old .* lacks the command double/,
-    });
-    const heal = cutOff.partition();
-    await sleep(30_000);
-    assert.equal(await a.propose("double"), 2);
-    heal();
-    const stopped = {
-      code: "machine-stopped",
-      message: /command double, which version 1 of this code lacks/,
-    };
-    await assert.rejects(
-      old.read(() => 0, { timeoutMs: 60_000 }),
-      stopped,
-    );
-    await assert.rejects(cutOff.client.machine("tally", tally), stopped);
-    await old.close();
-    assert.equal(await a.propose("double"), 4);
-  }));
-
-test("shared machine: a record that a late request restores after the close does not hold back a version", () =>
-  withClients(async ({ start }) => {
-    const one = start("a");
-    const old = await one.client.machine("tally", tally);
-    await old.propose("add", 5);
-    const next = await one.client.machine("other", tally);
-    const [record = assert.fail()] = await one.client.getAll(`${prefix}running/replica/`);
-    await old.close();
-    await one.client.put(record.key, record.value, { lease: record.lease });
-    const machine = await start("b").client.machine("tally", second);
-    await machine.waitForVersion({ timeoutMs: 30_000 });
-    assert.deepEqual([await machine.propose("negate"), await countOf(next)], [-5, 0]);
-  }));
+      if (!dies) assert.match(String(await activation), /replica old has version 1/);
+    }));

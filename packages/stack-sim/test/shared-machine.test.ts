@@ -89,7 +89,7 @@ test("shared machine: a command whose response is lost, or whose request arrives
     assert.equal(await countOf(a), 2);
   }));
 
-test("shared machine: a command that was given up is skipped if it arrives after a later one", () =>
+test("shared machine: a command that was given up is rejected if it arrives after a later one", () =>
   withClients(async ({ start, sleep }) => {
     const one = start("a");
     const a = await one.client.machine("tally", tally);
@@ -104,7 +104,7 @@ test("shared machine: a command that was given up is skipped if it arrives after
     });
     assert.equal(await a.propose("add", 1), 1);
     await arrive();
-    assert.equal(await one.client.count({ prefix: `${prefix}log/` }), 2);
+    assert.equal(await one.client.count({ prefix: `${prefix}log/` }), 1);
     assert.equal(await countOf(a), 1);
   }));
 
@@ -155,8 +155,107 @@ test("shared machine: an id returns its first outcome at any replica for ten min
       message: /another command or input/,
     });
     assert.deepEqual([seen, await countOf(b)], [[], 15]);
-    await scene.sleep(80_000);
+    // The age of the IDs goes on from that of the latest writer.
+    await scene.sleep(680_000);
     assert.equal(await b.propose("add", 5, { id: "paid" }), 20);
+  }));
+
+test("shared machine: no wall clock and no outage shortens the life of an id, and an idle machine forgets it", () =>
+  withClients(async ({ start, sleep }) => {
+    const one = start("a");
+    one.skewMs = -900_000;
+    const a = await one.client.machine("tally", tally);
+    const pay = (machine = a) => machine.propose("add", 5, { id: "paid", timeoutMs: 60_000 });
+    await pay();
+    one.skewMs = 86_400_000;
+    assert.equal(await pay(), 5);
+    const heal = one.partition();
+    await sleep(900_000);
+    heal();
+    assert.equal(await pay(), 5);
+    await sleep(750_000);
+    await a.close();
+    assert.equal(await pay(await one.client.machine("tally", tally)), 10);
+  }));
+
+test("shared machine: ids expire while commands arrive without a pause", () =>
+  withClients(async ({ start, now }) => {
+    const one = start("a");
+    const a = await one.client.machine("tally", tally);
+    await a.propose("add", 5, { id: "paid" });
+    for (const endMs = now() + 670_000; now() < endMs;) {
+      one.delayResponse(2000);
+      await a.propose("add", 0);
+    }
+    assert.equal(await a.propose("add", 5, { id: "paid" }), 10);
+  }));
+
+test("shared machine: a repeat has the first error's name and properties, and may order its keys differently", () =>
+  withClients(async ({ start }) => {
+    class SoldOut extends Error {
+      override readonly name = "SoldOut";
+      readonly code = 409;
+    }
+    const shop = defineMachine({
+      initial: {},
+      commands: {
+        take(_, { item }: { item: string; count: number }) {
+          throw new SoldOut(`no ${item}`);
+        },
+      },
+    });
+    const [a, b] = [
+      await start("a").client.machine("shop", shop),
+      await start("b").client.machine("shop", shop),
+    ];
+    const causeOf = (call: Promise<unknown>) => call.catch((error: Error) => error.cause) as Promise<SoldOut>;
+    const first = await causeOf(a.propose("take", { item: "lamp", count: 1 }, { id: "order" }));
+    const repeat = await causeOf(b.propose("take", { count: 1, item: "lamp" }, { id: "order" }));
+    assert.ok(first instanceof SoldOut);
+    assert.deepEqual([repeat.name, repeat.message, repeat.code], ["SoldOut", "no lamp", 409]);
+  }));
+
+test("shared machine: a random command whose first attempt arrives late has the outcome of that attempt", () =>
+  withClients(async ({ start }) => {
+    let runs = 0;
+    const dice = defineMachine({
+      initial: { rolls: [] as number[] },
+      commands: { roll: ({ rolls }) => (rolls.push(++runs), runs) },
+    });
+    const one = start("a");
+    const a = await one.client.machine("dice", dice);
+    one.onNextTxn((first) => {
+      one.onNextTxn((second) => first().then(second));
+      return Promise.reject(dropped());
+    });
+    assert.deepEqual([await a.propose("roll"), runs, await a.read(({ rolls }) => rolls)], [1, 2, [1]]);
+  }));
+
+test("shared machine: a result beyond 1 MiB rejects its command, and large changes are stored in parts", () =>
+  withClients(async (scene) => {
+    const big = defineMachine({
+      initial: { count: 0, texts: new Map<string, string>() },
+      commands: {
+        ...tally.commands,
+        save: ({ texts }, length: number) => texts.set("key", "x".repeat(length)),
+      },
+    });
+    const { client } = scene.start("a");
+    const [a, b] = [await client.machine("tally", big), await scene.start("b").client.machine("tally", big)];
+    await assert.rejects(a.propose("save", 2 ** 20), {
+      code: "too-large",
+      outcome: "refused",
+      message: /result of save/,
+    });
+    const seen: unknown[] = [];
+    b.onChange(({ command }) => seen.push(command));
+    await a.propose("store", { key: "large", length: 2_000_000 });
+    assert.equal(await client.count({ prefix: `${prefix}changes/` }), 4);
+    assert.deepEqual(await b.read(({ texts }) => [...texts].map(([key, text]) => [key, text.length])), [
+      ["large", 2_000_000],
+    ]);
+    await scene.sleep(2000);
+    assert.deepEqual([seen, await client.count({ prefix: `${prefix}changes/` })], [["store"], 0]);
   }));
 
 test("shared machine: each command takes effect once while members are killed", () =>
