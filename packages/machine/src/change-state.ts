@@ -8,7 +8,7 @@ import type { DecodedEntry } from "./change-entry.ts";
 import { applyChanges } from "./change-record.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import type { MachineVersion } from "./define-machine.ts";
-import { frameLedger, StateDecoder, StateEncoder } from "./machine-format.ts";
+import { frameLedger, StateDecoder, type StateEncoder } from "./machine-format.ts";
 import { type Migration, stepSizeMax, stepSizes } from "./migration.ts";
 import { StateReaders } from "./state-readers.ts";
 
@@ -26,9 +26,16 @@ export class ChangeState {
   readonly fields: Set<string>;
   /** Its clock is the entries' age. */
   readonly ledger: CommandLedger;
-  private readonly readers = new StateReaders(stepSizeMax);
+  private readonly readers: StateReaders;
 
-  constructor(value: object, fields: Iterable<string>, ledger = new CommandLedger()) {
+  /** If the value belongs to another state too, pass that one's `readers`. */
+  constructor(
+    value: object,
+    fields: Iterable<string>,
+    ledger = new CommandLedger(),
+    readers = new StateReaders(stepSizeMax),
+  ) {
+    this.readers = readers;
     this.value = value;
     this.fields = new Set(fields);
     this.ledger = ledger;
@@ -70,12 +77,9 @@ export class ChangeState {
     return this.readers.migrationOf({ version: shape, value: this.value }, 0, machine);
   }
 
-  /** If the value belongs to another state that may change, pass that state's `track`. */
-  checkpoint(track = (encoder: StateEncoder): void => this.readers.track(encoder)): CheckpointReader {
-    const ledger = frameLedger(this.ledger.encode());
-    const encoder = new StateEncoder({ version: 0, value: [this.value, [...this.fields]] }, "the state", 0);
-    track(encoder);
-    return checkpointReader(ledger, encoder, stepSizes(stepSizeMax));
+  checkpoint(): CheckpointReader {
+    const encoder = this.readers.snapshotOf({ version: 0, value: [this.value, [...this.fields]] }, 0);
+    return checkpointReader(frameLedger(this.ledger.encode()), encoder, stepSizes(stepSizeMax));
   }
 }
 

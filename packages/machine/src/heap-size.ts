@@ -3,7 +3,7 @@
  * `tests/limits/shared-state.test.ts` compares the estimates with the heap.
  */
 
-/** An object's place in the tables of an encoder or a decoder, and its field for `view-table.ts`. */
+/** An object's place in the tables of an encoder or a decoder, and its fields for `object-table.ts`. */
 const tableBytes = 64;
 /** V8 keeps a plain object with more properties as a hash table, with its own keys. */
 const sharedKeysMax = 16;

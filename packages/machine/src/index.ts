@@ -16,7 +16,7 @@ export {
 export { isInCommand } from "./command-scope.ts";
 export { type Field, fieldsOf } from "./initial-fields.ts";
 export { reviveError } from "./logged-error.ts";
-export { decodeEntry, encodeCommand, encodeEntry } from "./machine-format.ts";
+export { decodeEntry, encodeCommand, encodeEntry, StateDecoder } from "./machine-format.ts";
 export { decodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";
 export { createStateMachine, MachineRunner } from "./machine-runner.ts";
 export { Digest, Migration, stepSizeMax } from "./migration.ts";

@@ -18,7 +18,7 @@
 import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { CommandLedger } from "./command-ledger.ts";
-import { Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
+import { type CopyRules, Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 
 const format = 1;
 const magic = encodeText("QMCH");
@@ -135,9 +135,9 @@ export class StateEncoder {
   private encoder: Encoder | null;
 
   /** With `changeCount`, it writes a snapshot. @throws UnsupportedValueError */
-  constructor(state: VersionedState, name: string, changeCount: number | null = null) {
+  constructor(state: VersionedState, name: string, changeCount: number | null = null, rules: CopyRules = {}) {
     if (changeCount !== null) this.writer.raw(magic).varint(format).varint(changeCount);
-    this.encoder = new Encoder(this.writer.varint(state.version), [[name, state.value]]);
+    this.encoder = new Encoder(this.writer.varint(state.version), [[name, state.value]], rules);
   }
 
   get isDone(): boolean {

@@ -223,16 +223,14 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   }
 
   snapshot(): CheckpointReader {
-    const encoder = new StateEncoder(this.state, "the state", this.changeCount);
-    this.readers.track(encoder);
+    const encoder = this.readers.snapshotOf(this.state, this.changeCount);
     const ledger = this.ledger.nowMs === 0 ? [].values() : frameLedger(this.ledger.encode());
     return checkpointReader(ledger, encoder, stepSizes(this.firstStepSize));
   }
 
   /** The present state and ledger, as the first checkpoint of a log of changes. */
   convert(fields: readonly string[]): CheckpointReader {
-    const converted = new ChangeState(this.state.value, fields, this.ledger);
-    return converted.checkpoint((encoder) => this.readers.track(encoder));
+    return new ChangeState(this.state.value, fields, this.ledger, this.readers).checkpoint();
   }
 
   restore(): SnapshotWriter {

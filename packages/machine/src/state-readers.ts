@@ -3,7 +3,7 @@
  */
 
 import type { MachineVersion } from "./define-machine.ts";
-import type { StateEncoder, VersionedState } from "./machine-format.ts";
+import { StateEncoder, type VersionedState } from "./machine-format.ts";
 import { Migration } from "./migration.ts";
 
 /** See the top of this file. */
@@ -13,6 +13,7 @@ export class StateReaders {
   private readonly migrations = new Map<number, Migration>();
   /** The encoders that may still read the state as it was. */
   private encoders: readonly StateEncoder[] = [];
+  private snapshot: StateEncoder | null = null;
 
   constructor(firstStepSize: number) {
     this.firstStepSize = firstStepSize;
@@ -29,7 +30,16 @@ export class StateReaders {
     return migration;
   }
 
-  track(encoder: StateEncoder): void {
+  /** An encoder of a snapshot of the present state. */
+  snapshotOf(state: VersionedState, changeCount: number): StateEncoder {
+    const isSoleSnapshot = this.snapshot?.isDone !== false;
+    const encoder = new StateEncoder(state, "the state", changeCount, { isSoleSnapshot });
+    if (isSoleSnapshot) this.snapshot = encoder;
+    this.track(encoder);
+    return encoder;
+  }
+
+  private track(encoder: StateEncoder): void {
     this.encoders = [...this.encoders.filter(({ isDone }) => !isDone), encoder];
   }
 

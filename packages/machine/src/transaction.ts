@@ -147,7 +147,7 @@ export class Transaction {
   }
 
   close(): void {
-    this.journal.views.close();
+    this.journal.close();
   }
 
   /** No proxy can stand for a date or bytes, so the function has got a copy. */

@@ -11,6 +11,7 @@ import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { classOf } from "./define-machine.ts";
 import { entryHeapBytes, objectHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
+import { ObjectTable } from "./object-table.ts";
 import { readText, writeShortAscii } from "./short-text.ts";
 
 /** Stored in logs and snapshots: never renumber. */
@@ -61,6 +62,8 @@ export type CopyRules = {
   readonly changed?: (value: object) => Contents | undefined;
   /** Whether objects must have this realm's own prototypes. */
   readonly isOwnRealm?: boolean;
+  /** Whether the values are a state, and so valid, and no other encoder with this rule is reading it. */
+  readonly isSoleSnapshot?: boolean;
 };
 
 /** Appends a value. @throws UnsupportedValueError */
@@ -180,14 +183,15 @@ export class Encoder {
   heapBytes = 0;
   private readonly writer: ByteWriter;
   private readonly rules: CopyRules;
-  private readonly numbers = new Map<object, number>();
-  /** By number: each object, and for error messages the number of its container and its key there. */
-  private readonly objects: object[] = [];
+  /** Each object's entry is what is read of it. */
+  private readonly objects: ObjectTable<object>;
+  /** For error messages, by number: the number of each object's container, and its key there. */
   private readonly parents: number[] = [];
   private readonly names: unknown[] = [];
   private preserved: Map<object, Contents> | null = null;
   /** The number of the object whose contents are being written, those contents, and how many of them are written. */
   private current = noParent;
+  private container: object = noContents;
   private contents = noContents;
   private at = 0;
 
@@ -195,6 +199,7 @@ export class Encoder {
   constructor(writer: ByteWriter, roots: readonly NamedValue[], rules: CopyRules = {}) {
     this.writer = writer;
     this.rules = rules;
+    this.objects = new ObjectTable(rules.isSoleSnapshot === true ? "snapshot" : null);
     for (const [name, value] of roots) this.write(value, name);
   }
 
@@ -204,7 +209,7 @@ export class Encoder {
     const lengthMax = writer.length + size * bytesPerElement;
     for (let left = size; left > 0 && writer.length < lengthMax; left--) {
       if (this.at < this.contents.values.length) this.writeElement();
-      else if (this.current + 1 < this.objects.length) this.beginContents();
+      else if (this.current + 1 < this.objects.size) this.beginContents();
       else return true;
     }
     return false;
@@ -220,15 +225,20 @@ export class Encoder {
   /** Takes a shallow copy of an object that is about to change, unless it has one or needs none. */
   preserve(value: object): void {
     if (this.contents.values === value) this.contents = copyContents(value);
-    if ((this.numbers.get(value) ?? Number.POSITIVE_INFINITY) <= this.current) return;
+    if ((this.objects.numberOf(value) ?? Number.POSITIVE_INFINITY) <= this.current) return;
     this.preserved ??= new Map();
     if (!this.preserved.has(value)) this.preserved.set(value, copyContents(value));
   }
 
   private beginContents(): void {
-    const value = this.objects[++this.current] as object;
+    const value = (this.container = this.objects.entryAt(++this.current));
     if (isLeaf(value)) return;
-    if (!Array.isArray(value) && !(value instanceof Set) && Object.getOwnPropertySymbols(value).length > 0)
+    if (
+      this.rules.isSoleSnapshot !== true &&
+      !Array.isArray(value) &&
+      !(value instanceof Set) &&
+      Object.getOwnPropertySymbols(value).length > 0
+    )
       throw new UnsupportedValueError(`a key of ${this.pathOf(this.current)}`, "a symbol");
     this.contents = this.replacementOf(value) ?? contentsOf(value);
     this.at = 0;
@@ -239,7 +249,7 @@ export class Encoder {
     const { keys, values } = this.contents;
     const at = this.at++;
     const value = values[at];
-    const container = this.objects[this.current] as object;
+    const { container } = this;
     this.heapBytes += entryHeapBytes(container, keys?.[at], values.length) + primitiveHeapBytes(value);
     if (keys !== null) {
       this.writeKey(keys[at]);
@@ -256,14 +266,14 @@ export class Encoder {
   }
 
   private writeObject(given: object, key: unknown): void {
-    const { writer, numbers, rules } = this;
+    const { writer, objects, rules } = this;
     const value = rules.unwrap?.(given) ?? given;
     const keptAt = rules.keptAt?.(value);
     if (keptAt !== undefined) {
       writer.u8(Tag.kept).varint(keptAt);
       return;
     }
-    const number = numbers.get(value);
+    const number = objects.numberOf(value);
     if (number !== undefined) {
       writer.u8(Tag.reference).varint(number);
       return;
@@ -275,12 +285,13 @@ export class Encoder {
         this.pathTo(this.current, key),
         `an instance of ${value.constructor?.name || "a class"}`,
       );
-    numbers.set(value, numbers.size);
     writer.u8(tag);
     this.heapBytes += heapBytesByTag[tag] ?? 0;
-    this.objects.push(own);
-    this.parents.push(this.current);
-    this.names.push(key);
+    objects.add(value, own);
+    if (rules.isSoleSnapshot !== true) {
+      this.parents.push(this.current);
+      this.names.push(key);
+    }
     if (tag !== Tag.date && tag !== Tag.bytes) return;
     const leaf = this.replacementOf(value)?.values[0] ?? own;
     if (tag === Tag.date) writeNumber(writer, (leaf as Date).getTime());

@@ -4,6 +4,7 @@
  */
 
 import { absent, ChangeKind, entryOf, isCollection } from "./change.ts";
+import { ObjectTable } from "./object-table.ts";
 import { ArrayOverlay, Cell, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
 import {
   copyLeaf,
@@ -14,7 +15,6 @@ import {
   type Leaf,
   UnsupportedValueError,
 } from "./value-codec.ts";
-import { ViewTable } from "./view-table.ts";
 
 /** A state, and what commands have changed in its containers, dates and bytes. The state must not change while the draft is used. */
 export type Draft = {
@@ -51,10 +51,13 @@ export class Change extends Cell {
 /** The view whose proxy was last asked whether it is extensible. That saves a table of all proxies. */
 let probed: View | null = null;
 
+let openJournals = 0;
+
 /** What one function has seen and changed. */
 export class Journal {
   readonly draft: Draft;
-  readonly views = new ViewTable<View>();
+  /** A query inside another transaction must leave that one's fields alone. */
+  readonly views = new ObjectTable<View>(openJournals++ === 0 ? "view" : null);
   readonly changes: Change[] = [];
   readonly undoSteps: Undo[] = [];
   /** The keys and values that have entered and left the state. */
@@ -80,7 +83,7 @@ export class Journal {
     let view = this.views.get(value);
     if (view === undefined) {
       view = new View(this, value, parent, key);
-      this.views.add(view);
+      this.views.add(value, view);
     }
     return view.handle;
   }
@@ -104,6 +107,10 @@ export class Journal {
     if (entry instanceof Cell && entry.owner === this) entry.isDead = true;
     this.growth?.removed.push(valueOf(entry));
   };
+
+  close(): void {
+    openJournals--;
+  }
 
   checkOpen(): void {
     if (!this.isOpen)
