@@ -44,10 +44,10 @@ for (const [, name = "", source = ""] of guide.matchAll(/^```ts\n\/\/ (\S+)\n(.*
 const steps = [...guide.matchAll(/^```sh\n(.*?)\n```\n```text\n(.*?)\n```$/gms)];
 
 test("the guide's commands print what it shows", () => {
-  assert.equal(steps.length, 7);
+  assert.equal(steps.length, 8);
   for (const [, command = "", expected = ""] of steps) {
-    // Outside drills, one passing campaign and one failure are enough.
-    if (!isDrill && /--seeds 1\.\.2|--no-shrink|restart-storm/.test(command)) continue;
+    // Outside drills, one passing campaign and one failure of each host are enough.
+    if (!isDrill && /--seeds 1\.\.2|forgetful|restart-storm/.test(command)) continue;
     const [, words = ""] = /^npx quorate (.*)$/.exec(command) ?? [];
     const args = words.replaceAll("./", `${folder}/`).split(" ");
     const { status, stdout, stderr } = run(args);
@@ -88,4 +88,35 @@ test("an invalid user module is reported in one line", async () => {
   const scenario = join(folder, "theirs.json");
   writeFileSync(scenario, JSON.stringify({ name: "theirs", workload: { kind: "machine" } }));
   await complains(["--scenario", scenario], /workload\.kind is "machine": .*--state-machine FILE/);
+});
+
+test("what --host cluster cannot run is rejected with a remedy", async () => {
+  const example = (name: string): string => join(root, "examples/simulated-machine", name);
+  const lottery = ["--state-machine", example("lottery.ts")];
+  const hosted = [...lottery, "--host", "cluster"];
+  const saved = join(folder, "hosted.json");
+  const workload = { kind: "stack", parameters: { host: "cluster" } };
+  writeFileSync(saved, JSON.stringify({ name: "hosted", workload }));
+  const cases: readonly (readonly [readonly string[], RegExp])[] = [
+    [["--seed", "1", "--host", "cluster"], /--host needs a state machine/],
+    [["--seed", "1", ...lottery, "--host", "join"], /must be cluster or member/],
+    [
+      ["--seed", "1", "--state-machine", example("right.ts"), "--host", "cluster"],
+      /it handles bytes.*use --host member/,
+    ],
+    [["--seed", "1", ...hosted, "--workload", example("inventory-workload.ts")], /defineMachineWorkload/],
+    [
+      ["--seed", "1", ...hosted, "--plugin", example("plugin.ts")],
+      /--plugin does not work with --host cluster/,
+    ],
+    [["--seed", "1", ...hosted, "--flavour", "core"], /--flavour does not work with --host cluster/],
+    [["--scenario", "restart-storm", ...hosted], /only the scenarios that its own failures have saved/],
+    [["--scenario", saved], /run it with --state-machine FILE --host cluster/],
+    [["--scenario", saved, ...lottery], /run it with --state-machine FILE --host cluster/],
+  ];
+  for (const [args, expected] of cases) {
+    const { code, stderr } = await runRejected("sim", ...args);
+    assert.equal(code, 2, stderr);
+    assert.match(stderr, expected);
+  }
 });

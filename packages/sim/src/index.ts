@@ -64,6 +64,12 @@ export { pickInRotation } from "./plan/rotation.ts";
 export { drawStorageTuning } from "./plan/settings.ts";
 export { type SwarmOptions, swarmPlan } from "./plan/swarm.ts";
 export {
+  type HostedMachine,
+  hasClusterHost,
+  hostedMachine,
+  rejectClusterHost,
+} from "./plugin/cluster-host.ts";
+export {
   ModuleShapeError,
   readMachineModule,
   readPluginModule,
@@ -79,7 +85,9 @@ export {
   type QueryCall,
   type SimulatedMachine,
   type SimulatedWorkload,
+  type TypedCall,
 } from "./plugin/simulated-machine.ts";
+export { StrayInputs } from "./plugin/stray-inputs.ts";
 export { defineMachineWorkload, type MachineCall } from "./plugin/typed-machine.ts";
 export { historyPage } from "./report/history-page.ts";
 export { junitText, reportJson } from "./report/report-data.ts";

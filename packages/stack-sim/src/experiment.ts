@@ -2,7 +2,14 @@
  * Mixes whole-stack runs into the simulator's campaigns.
  */
 
-import { type Experiment, type Plan, type RunOptions, type Scenario, ScenarioError } from "@quorate/sim";
+import {
+  type Experiment,
+  type Plan,
+  type RunOptions,
+  rejectClusterHost,
+  type Scenario,
+  ScenarioError,
+} from "@quorate/sim";
 import { stackInvariants } from "./all-workloads.ts";
 import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { describeOverlaps } from "./run/overlaps.ts";
@@ -40,6 +47,7 @@ export function withWholeStack(core: Experiment, trace: Trace | null = null): Ex
 
 function checked(scenario: Scenario): Scenario {
   const { plan, thresholds } = scenario;
+  rejectClusterHost(plan);
   if (Object.keys(thresholds).length > 0)
     throw new ScenarioError("thresholds", thresholds, "whole-stack runs are not measured; leave it out");
   try {

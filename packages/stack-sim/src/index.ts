@@ -3,6 +3,7 @@
  */
 
 export { allWorkloads, stackInvariants } from "./all-workloads.ts";
+export { clusterHostExperiment } from "./cluster-host/experiment.ts";
 export { withWholeStack } from "./experiment.ts";
 export { coordinationPlan, stackPlan } from "./plan.ts";
 export { ClusterRun } from "./run/cluster-run.ts";

@@ -8,6 +8,7 @@ import { errorStack } from "@quorate/foundation";
 import {
   type CampaignOptions,
   type Experiment,
+  hostedMachine,
   ModuleShapeError,
   makeExperiment,
   type Plan,
@@ -37,16 +38,24 @@ export async function loadExperiment(options: SimOptions): Promise<Experiment> {
   const { stateMachine, workload, plugin = [], flavour, faults, scenario, trace } = options;
   if (workload !== undefined && stateMachine === undefined)
     throw usageError("--workload needs a state machine; name it with --state-machine FILE");
+  checkHost(options);
   const modules = await loadUserModules(
     [stateMachine, workload, ...plugin].filter((path) => path !== undefined),
   );
   const load = (path: string): Exports => modules.get(path) ?? {};
   try {
     const plugins = plugin.map((path) => readPluginModule(load(path), path));
+    const machine = stateMachine === undefined ? null : readMachineModule(load(stateMachine), stateMachine);
+    const calls = workload === undefined ? null : readWorkloadModule(load(workload), workload);
+    if (machine !== null && options.host === "cluster") {
+      const hosted = hostedMachine(machine, calls ?? machine.workload);
+      const { clusterHostExperiment } = await import("@quorate/stack-sim");
+      return clusterHostExperiment(hosted, trace === true ? printTrace : null);
+    }
     const experiment = makeExperiment({
       plugins,
-      ...(stateMachine === undefined ? {} : { machine: readMachineModule(load(stateMachine), stateMachine) }),
-      ...(workload === undefined ? {} : { workload: readWorkloadModule(load(workload), workload) }),
+      ...(machine === null ? {} : { machine }),
+      ...(calls === null ? {} : { workload: calls }),
     });
     if (stateMachine !== undefined || plugins.length > 0) {
       if (!isWholeStack(flavour)) return experiment;
@@ -64,6 +73,15 @@ export async function loadExperiment(options: SimOptions): Promise<Experiment> {
     if (error instanceof ModuleShapeError) throw usageError(error.message);
     throw error;
   }
+}
+
+function checkHost({ host, stateMachine, plugin, flavour }: SimOptions): void {
+  if (host !== undefined && stateMachine === undefined)
+    throw usageError("--host needs a state machine; name it with --state-machine FILE");
+  if (host === "cluster" && (plugin ?? flavour) !== undefined)
+    throw usageError(
+      `${plugin === undefined ? "--flavour" : "--plugin"} does not work with --host cluster; leave it out, or use --host member`,
+    );
 }
 
 function printTrace(atMs: number, source: string, text: string): void {

@@ -8,6 +8,7 @@ import { shellWord } from "@quorate/foundation";
 import {
   describeVerdict,
   type Experiment,
+  hasClusterHost,
   type Plan,
   type RunVerdict,
   runPlan,
@@ -46,6 +47,9 @@ export async function reportFailure(
     ...(experiment.machineName === null ? [] : [line("machine", experiment.machineName)]),
     ...facts(verdict, experiment),
   ];
+  const isDivergence = "invariant" in verdict && ["D1", "D3"].includes(verdict.invariant);
+  if (isDivergence && options.stateMachine !== undefined && options.host === undefined)
+    lines.push(line("host", "startMember; if you use cluster.machine, add --host cluster"));
   lines.push(line("again", again));
   if (!options.shrink || !isRepeatable || !isShrinkable(verdict)) return lines;
   const searches = options.search === true ? { searches: true } : {};
@@ -94,16 +98,17 @@ function isShrinkable({ kind }: RunVerdict): boolean {
 }
 
 /** Describes the size of a plan. */
-function sizeOf({ members, faults, workload, settings, safetyMs }: Plan): string {
+function sizeOf(plan: Plan): string {
+  const { members, faults, workload, settings, safetyMs } = plan;
   const values = Object.values(workload.parameters);
   const load =
-    workload.kind === "stack"
+    workload.kind === "stack" && !hasClusterHost(plan)
       ? [
           `${values.filter((value) => value === true).length} workloads`,
           `${values.filter((value) => typeof value === "string" && value !== "off").length} features`,
           `${Object.keys(settings).length} flags`,
         ].join(", ")
-      : `${workload.clients} clients`;
+      : `${workload.clients} ${hasClusterHost(plan) ? "replicas" : "clients"}`;
   return `${members} members, ${load}, ${faults.length} faults, ${(safetyMs / 1000).toFixed(1)} s`;
 }
 

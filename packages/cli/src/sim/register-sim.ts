@@ -32,7 +32,7 @@ Examples:
   $ quorate sim --scenario diverging-follower
   $ quorate sim --scenario ./failure-seed-7.json
   $ quorate sim --open 7                     step through it in the browser
-  $ quorate sim --state-machine ./mine.ts --seeds 1..100
+  $ quorate sim --state-machine ./mine.ts --host cluster --seeds 1..100
   $ quorate sim --election-study             how long elections take
 
 Exit codes (the worst of all runs):
@@ -62,6 +62,11 @@ results.`,
     .option("--election-study", "kill leaders and measure elections; accepts --seed")
     .optionsGroup("What is tested (default: Quorate's store):")
     .option("--state-machine <file>", "a module that exports your own state machine")
+    .option(
+      "--host <name>",
+      "what runs your machine: cluster for cluster.machine, or member for startMember (default: member)",
+      hostName,
+    )
     .option("--workload <file>", "a module that defines the clients' workload (default: the machine's own)")
     .option("--plugin <file>", "a module with faults, checks and users; may be repeated", collect)
     .optionsGroup("How to run:")
@@ -103,6 +108,12 @@ export function collect(path: string, before: readonly string[] = []): readonly 
 export function wholeNumber(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError("It must be a whole number.");
   return Number(text);
+}
+
+function hostName(text: string): string {
+  if (text !== "cluster" && text !== "member")
+    throw new InvalidArgumentError("It must be cluster or member.");
+  return text;
 }
 
 function jobCount(text: string): number {

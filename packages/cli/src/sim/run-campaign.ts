@@ -7,6 +7,7 @@ import { availableParallelism } from "node:os";
 import {
   type CampaignOptions,
   describeVerdict,
+  hasClusterHost,
   PairMemory,
   type Plan,
   pairFlavourOf,
@@ -51,8 +52,8 @@ export async function* campaignRuns(
 ): AsyncGenerator<PoolRun> {
   const { options, experiment } = task;
   const { makePlan } = makeCampaignOptions(task);
-  const memory =
-    (options.flavour ?? "core") === "core" && options.faults ? new PairMemory(experiment.pairs) : null;
+  const hasCoreRuns = (options.flavour ?? "core") === "core" && options.host !== "cluster";
+  const memory = hasCoreRuns && options.faults ? new PairMemory(experiment.pairs) : null;
   // The memory directs every fourth run. Those must not be the whole-stack runs.
   const shift = makePlan(firstSeed).workload.kind === "stack" ? 1 : 0;
   const flavourAt = (place: number) => memory?.flavourAt(place - shift) ?? null;
@@ -149,7 +150,7 @@ class CampaignCommand {
     return [
       ...missingTrace(this.task.options, plan),
       `${plan.members} members, ${plan.topology}, ${plan.faults.length} faults planned${directed}`,
-      ...(workload.kind === "stack"
+      ...(workload.kind === "stack" && !hasClusterHost(plan)
         ? [listed("workloads", workload.parameters), listed("flags", settings)]
         : []),
       ...Object.entries(report.figures).map(([name, value]) => `  ${name.padEnd(14)}${value}`),

@@ -146,18 +146,20 @@ function printForPeople(lines: readonly string[]): void {
 export async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
   // A directory may have the name of a scenario: its report, for example.
   const isFile = existsSync(source) && !statSync(source).isDirectory();
-  if (!isFile && !isStandardInput(source)) {
-    const found = findScenarios(source.toLowerCase());
-    if (found !== null) return found.map((scenario) => experiment.scenario(scenario));
-    const meant = nearest(source, scenarioNames());
-    const hint = meant === null ? "" : `; did you mean ${meant}?`;
-    throw usageError(`there is no scenario or file ${source}${hint} (quorate sim --list shows all)`);
-  }
+  const isBuiltIn = !isFile && !isStandardInput(source);
   try {
-    const scenarios = await readScenarioFile(source);
+    const scenarios = isBuiltIn ? builtInScenarios(source) : await readScenarioFile(source);
     return scenarios.map((scenario) => experiment.scenario(scenario));
   } catch (error) {
     if (error instanceof ScenarioError) throw usageError(`${source}: ${error.message}`);
     throw error;
   }
+}
+
+function builtInScenarios(name: string): readonly Scenario[] {
+  const found = findScenarios(name.toLowerCase());
+  if (found !== null) return found;
+  const meant = nearest(name, scenarioNames());
+  const hint = meant === null ? "" : `; did you mean ${meant}?`;
+  throw usageError(`there is no scenario or file ${name}${hint} (quorate sim --list shows all)`);
 }

@@ -18,6 +18,8 @@ export type SimOptions = {
   readonly electionStudy?: boolean;
   /** The user's own modules; see `experiment.ts`. */
   readonly stateMachine?: string;
+  /** What runs that machine: `cluster.machine`, or by default `startMember`. */
+  readonly host?: "cluster" | "member";
   readonly workload?: string;
   readonly plugin?: readonly string[];
   readonly members?: number;
@@ -59,9 +61,10 @@ export function commandText(): string {
 }
 
 /** The flags that name the same modules again, each with a blank before it. */
-export function moduleFlags({ stateMachine, workload, plugin = [] }: SimOptions): string {
+export function moduleFlags({ stateMachine, host, workload, plugin = [] }: SimOptions): string {
   return [
     ...(stateMachine === undefined ? [] : ["--state-machine", stateMachine]),
+    ...(host === undefined ? [] : ["--host", host]),
     ...(workload === undefined ? [] : ["--workload", workload]),
     ...plugin.flatMap((path) => ["--plugin", path]),
   ]

@@ -24,6 +24,7 @@ import type { Plan, WorkloadPlan } from "../plan/plan.ts";
 import { ScenarioError } from "../scenario/field-schemas.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
+import { rejectClusterHost } from "./cluster-host.ts";
 import { historyOf, ModelOrder } from "./model-check.ts";
 import { operationBurst, operationClient } from "./operation-clients.ts";
 import { type OperationCall, OperationLedger } from "./operation-ledger.ts";
@@ -194,6 +195,7 @@ function workloadOfMachine(workload: WorkloadPlan): WorkloadPlan {
 /** A scenario, without what it expects of the store. */
 export function scenarioOfMachine(scenario: Scenario): Scenario {
   const { plan, expect } = scenario;
+  rejectClusterHost(plan);
   const happened = expect.happened.filter((mark) => !mark.startsWith("store "));
   return { ...scenario, plan: planOfMachine(plan), expect: { ...expect, happened } };
 }
@@ -201,6 +203,7 @@ export function scenarioOfMachine(scenario: Scenario): Scenario {
 /** A scenario for the store. @throws ScenarioError if it is one of a machine that is not there */
 export function scenarioOfStore(scenario: Scenario): Scenario {
   const { kind } = scenario.plan.workload;
+  rejectClusterHost(scenario.plan);
   if (kind === "stack" || kind === "typed")
     throw new ScenarioError(
       "workload.kind",

@@ -43,7 +43,13 @@ export type QueryCall<Machine, Input, Output> = {
 export type SimulatedWorkload<Machine = StateMachine, Input = unknown, Output = unknown> = {
   /** Returns a client's next call. `input` identifies the call to the model and in reports. */
   next(turn: ClientContext): CommandCall<Input> | QueryCall<Machine, Input, Output>;
+  /** Set by `defineMachineWorkload`: returns the next call before it is encoded. @internal */
+  readonly nextTyped?: (turn: ClientContext) => TypedCall;
 };
+
+/** A call to a machine from `defineMachine`, without its types. @internal */
+export type TypedCall =
+  { readonly propose: string; readonly input?: unknown } | { readonly read: (state: never) => unknown };
 
 /** A state machine to be simulated. */
 export type SimulatedMachine<

@@ -12,7 +12,7 @@ import {
 import { Priority } from "@quorate/testkit/virtual-time";
 import type { User } from "../clients/workload.ts";
 import type { World } from "../world/world.ts";
-import type { ClientContext, SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
+import type { ClientContext, SimulatedMachine, SimulatedWorkload, TypedCall } from "./simulated-machine.ts";
 
 /** A simulated client's call to a typed machine: a command with its input, or a query. A query that throws fails the run. */
 export type MachineCall<State, Commands> =
@@ -37,16 +37,22 @@ export function defineMachineWorkload<State, Commands>(
   next: (context: ClientContext) => NoInfer<MachineCall<State, Commands>>,
 ): SimulatedWorkload {
   let encoder: MachineRunner | undefined;
+  const nextTyped = (context: ClientContext): TypedCall => {
+    const call = next(context) as { propose?: string; input?: unknown; read?: (state: never) => unknown };
+    const { propose = "", input, read } = call ?? {};
+    if (typeof read === "function") return { read };
+    if (Object.hasOwn(machine.commands, propose)) return { propose, input };
+    throw new TypeError(
+      `the workload must return { read: query } or { propose: name, input }, with one of ${Object.keys(machine.commands).join(", ")}`,
+    );
+  };
   return {
+    nextTyped,
     next(context) {
-      const call = next(context) as { propose?: string; input?: unknown; read?: (state: never) => unknown };
-      const { propose: name = "", input, read } = call ?? {};
-      if (typeof read === "function")
-        return { input: "read", query: (runner) => (runner as MachineRunner).query(read, machine) };
-      if (!Object.hasOwn(machine.commands, name))
-        throw new TypeError(
-          `the workload must return { read: query } or { propose: name, input }, with one of ${Object.keys(machine.commands).join(", ")}`,
-        );
+      const call = nextTyped(context);
+      if ("read" in call)
+        return { input: "read", query: (runner) => (runner as MachineRunner).query(call.read, machine) };
+      const { propose: name, input } = call;
       const stampMs = firstStampMs + context.turn * 1000;
       encoder ??= createRunner(machine);
       return { input: call, command: encoder.encode({ kind: "command", name, input, stampMs }, true) };

@@ -9,7 +9,7 @@ import { encryptionOperator } from "../operators/encryption/encryption.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
 import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
 import { withOverlaps } from "../run/overlaps.ts";
-import { type Recorder, undecidedMark } from "../run/round.ts";
+import { type Recorder, undecidedMark, type Workload } from "../run/round.ts";
 import { operatorPercents, runKinds } from "../run-kinds.ts";
 import { applicationFaults } from "./application-faults.ts";
 import { SimulatedTestbed } from "./simulated-testbed.ts";
@@ -28,11 +28,18 @@ export class StackSimulation {
   private readonly faults: FaultDriver;
   private readonly marks = new Map<string, number>();
   private readonly calls = { ok: 0, refused: 0, unknown: 0 };
+  private readonly workloads: readonly Workload[] | null;
   private verdict: RunVerdict | null = null;
 
-  /** @throws RangeError for a plan that names an unknown workload or fault */
-  constructor(plan: Plan, trace: Trace | null = null, listen: ListenToProcess | null = null) {
+  /** `workloads` replace those that the plan names. @throws RangeError for a plan that names an unknown workload or fault */
+  constructor(
+    plan: Plan,
+    trace: Trace | null = null,
+    listen: ListenToProcess | null = null,
+    workloads: readonly Workload[] | null = null,
+  ) {
     this.plan = plan;
+    this.workloads = workloads;
     const log =
       trace === null
         ? null
@@ -115,7 +122,7 @@ export class StackSimulation {
       injectsNoSpace: plan.faults.some((fault) => fault.kind === "io-fault" && fault.errno === "ENOSPC"),
       phase: pickInRotation(plan.seed, runKinds).phase,
     };
-    const workloads = workloadsOf(plan);
+    const workloads = this.workloads ?? workloadsOf(plan);
     if (!workloads.includes(encryptionOperator)) await encryptionOperator.prepare?.(context);
     const run = new ClusterRun(context, workloads);
     await run.start(testbed.machines.slice(0, plan.members));

@@ -1,0 +1,116 @@
+/**
+ * One process of a user's application, from its start to its crash or shutdown.
+ */
+
+import { type Client, ClientError, type SharedMachine } from "@quorate/client";
+import type { MachineVersion } from "@quorate/member";
+import type { Application } from "@quorate/testkit/testbed";
+import type { Outcome, Round } from "../run/round.ts";
+import { type TracedCommands, type TracedState, traceMachine } from "./traced-machine.ts";
+import { type RunUserCode, userCodeOf } from "./user-code.ts";
+
+export type OpenMachine = SharedMachine<TracedState, TracedCommands>;
+
+const wallOriginMs = Date.UTC(2030, 0, 1);
+const skewMsMax = 1000;
+/** A crashed replica delays an activation for this long. */
+const ttlSeconds = 2;
+
+export class MachineProcess {
+  readonly name: string;
+  /** The user's version that it runs. */
+  readonly code: MachineVersion;
+  readonly runUserCode: RunUserCode;
+  /** Resolves when the machine is open; never if the process ends before that. */
+  readonly opened: Promise<OpenMachine>;
+  /** Whether it has crashed or begun to shut down. */
+  isEnding = false;
+  private readonly round: Round;
+  private readonly application: Application;
+  private readonly client: Client;
+  private readonly death = Promise.withResolvers<null>();
+
+  constructor(round: Round, name: string, code: MachineVersion) {
+    this.round = round;
+    this.name = name;
+    this.code = code;
+    this.application = round.startApplication(name);
+    const { clock } = this.application;
+    const originMs = wallOriginMs + round.random.between(-skewMsMax, skewMsMax);
+    const wallNow = (): number => Math.floor(originMs + round.nowMs);
+    this.runUserCode = userCodeOf(this.application, wallNow);
+    this.client = round.holder(this.application, {
+      clock: {
+        now: () => clock.now(),
+        defer: (callback) => clock.defer(callback),
+        setTimer: (callback, delayMs) => clock.setTimer(callback, delayMs),
+        wallNow,
+      },
+      coordination: { prefix: round.prefix, replica: name, ttlSeconds },
+    });
+    this.note(`starts with version ${code.version}`);
+    this.opened = this.open();
+  }
+
+  /** Resolves with the result of work in this process, or with null if the process ends first. */
+  untilEnd<Value>(work: Promise<Value>): Promise<Value | null> {
+    return Promise.race([work, this.death.promise]);
+  }
+
+  /** Waits on the process's clock, and so also while the process is paused. */
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => void this.application.clock.setTimer(resolve, delayMs));
+  }
+
+  /** Classifies the end of a call. Errors other than ClientError are thrown. */
+  async attempt<Value>(subject: string, call: Promise<Value>): Promise<Outcome<Value>> {
+    const outcome = await this.round.attempt(call);
+    if (outcome.kind !== "ok") this.noteError(subject, outcome.error);
+    return outcome;
+  }
+
+  note(text: string): void {
+    this.round.note(`${this.name} ${text}`);
+  }
+
+  crash(): void {
+    this.note("crashes");
+    this.round.mark("crash");
+    this.exit();
+  }
+
+  /** Closes the client, which waits for the commands in flight. */
+  async shutDown(): Promise<void> {
+    this.isEnding = true;
+    this.note("shuts down");
+    await this.untilEnd(this.sleep(0).then(() => this.client.close()));
+    this.exit();
+  }
+
+  private exit(): void {
+    this.isEnding = true;
+    this.application.kill();
+    this.death.resolve(null);
+  }
+
+  private async open(): Promise<OpenMachine> {
+    const definition = traceMachine(this.code, this.runUserCode);
+    const onError = (error: Error): void => this.noteError("the machine", error);
+    for (; ; await this.sleep(200)) {
+      const outcome = await this.attempt(
+        "opening",
+        this.client.machine("simulated", definition, { onError }),
+      );
+      if (outcome.kind === "ok") return outcome.value;
+    }
+  }
+
+  private noteError(subject: string, error: Error): void {
+    const code = error instanceof ClientError ? error.code : error.name;
+    // The user's own text may differ between replays.
+    this.note(`${subject}: ${code === "command-failed" ? code : error.message}`);
+    this.round.mark(`error ${code}`);
+    if (code === "invalid" || code === "machine-stopped")
+      this.round.fail("D10", `${subject} on ${this.name} failed: ${error.message}`);
+  }
+}
