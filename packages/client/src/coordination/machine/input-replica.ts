@@ -79,11 +79,7 @@ export class InputReplica implements LocalState {
       log.push(stored);
     if (replica.position + log.length !== (tip?.version ?? 0)) throw keys.damagedError();
     for (const stored of log.sort((one, other) => one.modRevision - other.modRevision)) {
-      await replica.take(stored, ({ outcomes }) =>
-        outcomes().forEach((outcome) => {
-          if (outcome.kind === "threw") replica.checkReplay(outcome.cause);
-        }),
-      );
+      await replica.take(stored, () => undefined);
       if (keys.isIterationLong) await keys.nextIteration();
     }
     replica.tip = tip?.text() ?? "";
@@ -148,10 +144,13 @@ export class InputReplica implements LocalState {
     const applied = applyBatch(runner, batch, stored.modRevision);
     this.logBytes += Math.max(stored.value.length + keyOverheadBytes, applied?.grownBytes ?? 0);
     this.grownBytes += applied?.grownBytes ?? 0;
+    // A state that fails here must keep its former tip, so that it is neither resumed nor stored.
+    this.charge();
+    for (const outcome of applied?.outcomes ?? [])
+      if (outcome.kind === "threw") this.checkFailure(outcome.cause);
     this.tip = `${proposer}-${serial}`;
     this.lastSerials.set(proposer, serial);
     this.position++;
-    this.charge();
     if (applied === null) return Promise.resolve();
     const { outcomes, firstIndex } = applied;
     const { nowMs } = this;
@@ -243,8 +242,8 @@ export class InputReplica implements LocalState {
       : idsFullError(context);
   }
 
-  /** Such a command had probably taken effect, and the conversion would drop it for good. */
-  private checkReplay(thrown: unknown): void {
+  /** Such a command has probably taken effect on other replicas, and a checkpoint of this one would drop it for good. */
+  private checkFailure(thrown: unknown): void {
     if (thrown instanceof ReferenceError && thrown.message.endsWith("before initialization"))
       throw this.context.keys.stoppedError(
         `a command from its log of release 0.7.0 fails now: ${thrown.message}`,
