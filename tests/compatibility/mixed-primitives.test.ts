@@ -22,6 +22,7 @@ import { commits, releasedLibrary, releasedProgram } from "../support/previous-r
 import { makeMembers, restingLeader } from "../support/resting-members.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
+import { makeReplicas, serveOne } from "./mixed-clusters.ts";
 
 const ignore = (): void => undefined;
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
@@ -107,29 +108,9 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
   return { counts, stop, [Symbol.asyncDispose]: stop };
 }
 
-/** Returns a function that starts one of three replicas, with its own port and data directory. */
-async function makeReplicas(context: TestContext) {
-  const [ports, dir] = [await freePorts(3), scratch(context)];
-  return (version: typeof current, at: number): Promise<Client> =>
-    version.join({
-      ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, bootstrap: "auto" },
-      ...{ secret: "a secret of some length", host: "127.0.0.1", port: ports[at] },
-      ...{ name: `m${at}`, dataDir: join(dir, `m${at}`) },
-      // A change of the leader would leave the outcome of some writes unknown.
-      server: { heartbeatMs: 200, electionMinMs: 2_000, electionMaxMs: 3_000 },
-    });
-}
-
 /** Forms one cluster that has a member of each version. */
 async function joinAll(context: TestContext, versions: readonly (typeof current)[]): Promise<Client[]> {
   return Promise.all(versions.map(await makeReplicas(context)));
-}
-
-/** Starts a server of this checkout, and returns its endpoints. */
-async function serveOne(context: TestContext): Promise<string[]> {
-  const { flags, client } = await onlyMember(scratch(context));
-  await serveHere(context, flags);
-  return [client];
 }
 
 test("a replica of 0.7.0 waits for an owner's lock and for a list of names, and they wait for it; its map spares shared leases", async (context) => {
@@ -239,25 +220,25 @@ for (const [kind, skip] of kinds)
     context.diagnostic(`${slots.length} slots, ${ledger.updates} updates, ${numbers.length} numbers`);
   });
 
-test("counters and a shared machine keep every change while a replica rolls back to 0.7.0", async (context) => {
+test("counters keep every change while a replica rolls back to 0.7.0, which cannot open a machine of the new format", async (context) => {
   const former = await releasedLibrary();
   const start = await makeReplicas(context);
   const replicas = await Promise.all([0, 1, 2].map((at) => start(current, at)));
   await using stack = new AsyncDisposableStack();
   stack.defer(async () => void (await Promise.all(replicas.map((replica) => replica.close()))));
   const values: number[] = [];
-  const sums: number[] = [];
-  const definition = { initial: { sum: 0 }, commands: { add: (state: { sum: number }) => ++state.sum } };
-  const openSum = (version: typeof current, client: Client) =>
-    client.machine("sum", version.defineMachine(definition));
-  const machines = await Promise.all(replicas.map((replica) => openSum(current, replica)));
+  const openSum = (version: typeof current, client: Client = assert.fail()) =>
+    client.machine(
+      "sum",
+      version.defineMachine({ initial: { sum: 0 }, commands: { add: (state) => ++state.sum } }),
+    );
+  const machine = await openSum(current, replicas[1]);
+  assert.equal(await machine.propose("add"), 1);
   const addAt = (...places: readonly number[]) =>
     Promise.all(
       places.map(async (at) => {
-        for (let count = 0; count < 5; count++) {
+        for (let count = 0; count < 5; count++)
           values.push(await (replicas[at] ?? assert.fail()).counter("hits").add());
-          sums.push(await (machines[at] ?? assert.fail()).propose("add"));
-        }
       }),
     );
   /** Only additions in the store give two counters one revision. */
@@ -273,13 +254,12 @@ test("counters and a shared machine keep every change while a replica rolls back
   // The member of 0.7.0 will apply these entries.
   await addAt(1, 2);
   replicas[0] = await start(former, 0);
-  machines[0] = await openSum(former, replicas[0]);
+  await assert.rejects(openSum(former, replicas[0]), { code: "machine-stopped", message: /unknown format/ });
   for (const replica of replicas) await until(() => sharesWrite(replica));
   await addAt(0, 1, 2);
   assert.equal(new Set(values).size, values.length);
   for (const replica of replicas) assert.equal(await replica.counter("hits").get(), values.length);
-  assert.equal(new Set(sums).size, sums.length);
-  for (const machine of machines) assert.equal(await machine.read(({ sum }) => sum), sums.length);
+  assert.equal(await machine.propose("add"), 2);
 });
 
 test("replicas of 0.7.0 and new ones run no slot twice, and obey a pause", {
