@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { RandomStreams } from "@quorate/sim";
 import { stackPlan } from "../src/plan.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
-import { version1 } from "../src/workloads/coordination/machine-code.ts";
+import { drawRelease } from "../src/workloads/coordination/machine-code.ts";
 import { withClients } from "./scripted-clients.ts";
 
 test("shared machine: opens although its lease expires before the first write of its record", () =>
@@ -15,21 +16,25 @@ test("shared machine: opens although its lease expires before the first write of
       for (const id of await other.leaseIds()) await other.revokeLease(id).then(() => revoked++);
       return send();
     });
-    const machine = await replica.client.machine("list", version1);
+    const release = drawRelease(new RandomStreams(1).stream("release"), 1, 1);
+    const machine = await replica.client.machine("list", release.machine);
     assert.equal(revoked, 1);
-    assert.equal((await machine.propose("append", { token: "a", weightBytes: 0 })).position, 0);
+    assert.equal((await machine.propose("append", { token: "a" })).position, 0);
   }));
 
-test("default campaigns run checkpoints, reloads, switches and restores of a machine", {
+test("default campaigns run checkpoints, reloads, deploys and restores of a machine", {
   timeout: 180_000,
 }, async () => {
   const missing = new Set([
     "checkpoints and trims under faults",
     "id repeated",
     "reload",
-    "switch under faults",
+    "canary",
+    "command of another release",
+    "migration under faults",
+    "opened past the migration",
+    "entry with parts",
     "served after a restore",
-    "diverging replica stopped",
   ]);
   for (let seed = 2; seed <= 1000 && missing.size > 0; seed += 2) {
     const plan = stackPlan(seed);

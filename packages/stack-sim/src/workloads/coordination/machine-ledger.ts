@@ -3,12 +3,12 @@
  */
 
 import type { Outcome, Round } from "../../run/round.ts";
-import type { Input, Receipt } from "./machine-code.ts";
+import type { Input, Name, Receipt, State } from "./machine-code.ts";
 import type { WallTime } from "./replica.ts";
 
 /** A command, which several calls share if it has an ID. */
 export type Command = {
-  readonly name: "append" | "appendNew";
+  readonly name: Name;
   readonly input: Input;
   readonly id: string | undefined;
   /** The true wall-clock time, and the known length of the order, at the first call. */
@@ -49,7 +49,13 @@ export class MachineLedger {
     return [...this.commands.values()].filter(({ id }) => id !== undefined);
   }
 
-  create(name: Command["name"], input: Omit<Input, "token">, hasId: boolean): Command {
+  /** The command that is known to have taken effect with this index, or null. */
+  nameAt(index: number): Name | null {
+    const position = this.receipts.values().find((one) => one.index === index)?.position ?? -1;
+    return this.commands.get(this.tokens[position] ?? "")?.name ?? null;
+  }
+
+  create(name: Name, input: Omit<Input, "token">, hasId: boolean): Command {
     const token = `c${this.commands.size}`;
     const command: Command = {
       name,
@@ -79,7 +85,7 @@ export class MachineLedger {
       this.noteOutcome(who, command, JSON.stringify(outcome.value));
       this.noteReceipt(who, token, outcome.value);
     } else if (outcome.error.code === "command-failed") {
-      this.noteOutcome(who, command, outcome.error.message);
+      this.noteOutcome(who, command, `${outcome.error.message} ${JSON.stringify(outcome.error.cause)}`);
       command.hasThrown = true;
       round.mark("command threw");
     } else if (outcome.kind === "refused") command.calls--;
@@ -90,11 +96,11 @@ export class MachineLedger {
   /** Records a command that has taken effect. */
   noteReceipt(who: string, token: string, receipt: Receipt): void {
     const { round, wall } = this;
-    const { position, index, nowMs, codeVersion, stateVersion } = receipt;
+    const { position, index, nowMs, codeShape, stateShape } = receipt;
     const text = `${who} has ${token} with ${JSON.stringify(receipt)}`;
     this.highestIndex = Math.max(this.highestIndex, index);
     this.notePosition(who, token, position);
-    if (codeVersion !== stateVersion) round.fail("XP77", `${text}, whose versions differ`);
+    if (codeShape !== stateShape) round.fail("XP77", `${text}, whose shapes differ`);
     const toleranceMs = wall.skewMsMax + driftMsMax;
     const earliestMs = (this.commands.get(token)?.startWallMs ?? 0) - toleranceMs;
     if (nowMs < earliestMs || nowMs > wall.originMs + round.nowMs + toleranceMs)
@@ -104,9 +110,9 @@ export class MachineLedger {
       const fail = (invariant: string): void =>
         round.failUnlessRolledBack(invariant, `${text}, beside ${JSON.stringify(other)}`);
       if (other.position === position) {
-        if (other.index !== index || other.nowMs !== nowMs || other.codeVersion !== codeVersion) fail("XP73");
+        if (JSON.stringify(other) !== JSON.stringify(receipt)) fail("XP73");
       } else if (first.index >= second.index || first.nowMs > second.nowMs) fail("XP74");
-      else if (first.codeVersion > second.codeVersion) fail("XP77");
+      else if (first.stateShape > second.stateShape) fail("XP77");
     }
     this.receipts.set(position, receipt);
   }
@@ -122,6 +128,16 @@ export class MachineLedger {
         "XP72",
         `${who} reads ${tokens.length} commands, after ${lengthMin} had taken effect`,
       );
+  }
+
+  /** A command may run several times, and only the run that its callers and listeners were told of may count. */
+  checkSteps(steps: State["steps"]): void {
+    for (const [position, receipt] of this.receipts)
+      if (steps[position]?.draw !== receipt.draw)
+        this.round.failUnlessRolledBack(
+          "XP70",
+          `the state has ${JSON.stringify(steps[position])} for the result ${JSON.stringify(receipt)}`,
+        );
   }
 
   private noteOutcome(who: string, command: Command, outcome: string): void {

@@ -19,8 +19,8 @@ export const machinesWorkload: Workload = {
     XP74: "a command's nowMs and index never go back",
     XP75: "checkpoints and trimming bound a machine's keys",
     XP76: "all replicas serve the stored machine after the faults or a restore",
-    XP77: "a machine's version switches once, when the running replicas have it",
-    XP78: "a diverging replica stops, and no other does",
+    XP77: "a release works at once, and its migration runs once, on request, when the running replicas have it",
+    XP78: "every release opens a machine, and only calls of code that lacks its migration fail",
   },
   run(round) {
     const wall: WallTime = {
