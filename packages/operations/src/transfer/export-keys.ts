@@ -14,6 +14,7 @@ import { messageOf } from "../text.ts";
 import { encryptedPrefixes, encryptRecords } from "./encrypted-records.ts";
 import { type ExportLine, type ExportRecord, formatLine } from "./export-format.ts";
 import { type KeyPage, readKeyPages } from "./key-pages.ts";
+import { formatProblem, MachineCensus } from "./machine-census.ts";
 
 /** Options of {@link exportKeys}. Progress has the phase `export` and counts keys. */
 export type ExportOptions = OperationOptions & {
@@ -25,6 +26,8 @@ export type ExportOptions = OperationOptions & {
   readonly serializable?: boolean;
   /** Write values that the cluster encrypts as plaintext. Default false. */
   readonly plaintext?: boolean;
+  /** Called for each state machine that an import of the file would reject. */
+  readonly onWarning?: (message: string) => void;
 };
 
 /** What was exported. */
@@ -100,10 +103,11 @@ export async function writeExport(
   { pages, hasEncrypted, secondsOf }: ExportSource,
   prefix: Uint8Array,
   write: WriteOutput,
-  { signal, onProgress }: OperationOptions,
+  { signal, onProgress, onWarning }: Pick<ExportOptions, "signal" | "onProgress" | "onWarning">,
 ): Promise<ExportResult> {
   const hash = createHash("sha256");
   const seenLeases = new Set<bigint>();
+  const census = new MachineCensus();
   let keys = 0;
   let revision: number | null = null;
   for await (const page of pages) {
@@ -122,6 +126,7 @@ export async function writeExport(
         lines.push({ kind: "lease", id: record.lease, ttlSeconds: await secondsOf(record.lease) });
       }
       lines.push({ kind: "record", record });
+      census.note(record);
     }
     keys += page.records.length;
     const text = lines.map(formatLine).join("");
@@ -130,6 +135,7 @@ export async function writeExport(
     onProgress?.({ phase: "export", unit: "keys", done: keys, total: page.count });
   }
   await write(formatLine({ kind: "end", keys, sha256: hash.digest("hex") }));
+  for (const machine of census.machines()) if (machine.needsRevisions) onWarning?.(formatProblem(machine));
   return { keys, revision: revision ?? 0 };
 }
 

@@ -11,6 +11,7 @@ import { OperationError } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
 import { messageOf, quote } from "../text.ts";
 import { decryptRecords } from "./encrypted-records.ts";
+import type { ExportRecord } from "./export-format.ts";
 import { type ImportSource, openClusterSource, openFileSource } from "./import-source.ts";
 import {
   type ConflictMode,
@@ -19,6 +20,7 @@ import {
   keepWanted,
   type LeaseMode,
 } from "./import-writer.ts";
+import { planMachines } from "./machine-import.ts";
 import { splitBatches } from "./record-batches.ts";
 import { TargetReader } from "./target-reader.ts";
 
@@ -67,7 +69,8 @@ const examplesMax = 5;
 /**
  * Copies keys into the cluster of `target`, from another cluster (etcd or Quorate) or from a file of {@link exportKeys}. A file
  * is validated before anything is written. Keys written before a failure stay, and repeating the import continues it. A failed
- * verification does not throw: check `verification.isComplete`.
+ * verification does not throw: check `verification.isComplete`. A state machine is copied whole or not at all: one that the target has
+ * in another state is never overwritten, and one in the format of release 0.7.0 is rejected.
  * @throws OperationError `aborted`, `conflict`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
  * `invalid-argument`, `failed`; ClientError
  */
@@ -115,11 +118,12 @@ async function copy(
   settings: ImportSettings,
 ): Promise<ImportResult> {
   await rejectSameCluster(target, source);
+  const isWanted = await planMachines(target, await source.machines(settings.signal), settings.onConflict);
   const writer = new ImportWriter(target, source, settings.leases, settings.onConflict);
   const { counts } = writer;
   try {
     for await (const page of source.pages()) {
-      await writer.write(page, settings.signal);
+      await writer.write(page, isWanted, settings.signal);
       settings.onProgress?.({ phase: "import", unit: "keys", done: counts.read, total: source.keys });
     }
   } catch (cause) {
@@ -131,7 +135,7 @@ async function copy(
     throw new OperationError(code, messageOf(cause), { cause, details });
   }
   const verification = settings.verify
-    ? await verifyImport(target, source, settings, counts.conflicts)
+    ? await verifyImport(target, source, settings, counts.conflicts, isWanted)
     : null;
   return { revision: source.revision, clusterId: source.clusterId, counts, verification };
 }
@@ -167,13 +171,14 @@ async function verifyImport(
   source: ImportSource,
   { prefix, leases: leaseMode, signal, onProgress }: ImportSettings,
   keptConflicts: number,
+  isWanted: (record: ExportRecord) => boolean,
 ): Promise<ImportVerification> {
   const target = new TargetReader(client);
   let done = 0;
   const counts = { equal: 0, missing: 0, different: 0, expired: 0 };
   const examples: string[] = [];
   for await (const page of source.pages()) {
-    for (const batch of splitBatches(await keepWanted(source, leaseMode, page))) {
+    for (const batch of splitBatches(await keepWanted(source, leaseMode, page.filter(isWanted)))) {
       signal.throwIfAborted();
       const present = await target.read(batch);
       for (const [index, record] of batch.entries()) {

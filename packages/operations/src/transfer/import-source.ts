@@ -16,6 +16,7 @@ import { messageOf } from "../text.ts";
 import { type ExportHeader, type ExportLine, type ExportRecord, parseLine } from "./export-format.ts";
 import { grantedSeconds } from "./export-keys.ts";
 import { readKeyPages } from "./key-pages.ts";
+import { type FoundMachine, MachineCensus } from "./machine-census.ts";
 
 /** Where an import reads from. */
 export type ImportSource = {
@@ -29,6 +30,8 @@ export type ImportSource = {
   leaseSeconds(id: bigint): Promise<number>;
   /** The keys in ascending order. */
   pages(): AsyncIterable<readonly ExportRecord[]>;
+  /** The shared machines among the keys. */
+  machines(signal: AbortSignal): Promise<readonly FoundMachine[]>;
   close(): Promise<void>;
 };
 
@@ -53,6 +56,17 @@ export async function openClusterSource(client: RpcClient, prefix: Uint8Array): 
     async *pages() {
       for await (const page of readKeyPages(client, range, revision)) yield page.kvs;
     },
+    async machines(signal) {
+      const census = new MachineCensus();
+      for await (const page of readKeyPages(client, { ...range, keysOnly: true }, revision)) {
+        signal.throwIfAborted();
+        for (const record of page.kvs) census.note(record);
+      }
+      for (const { key } of census.machines().flatMap(({ ends }) => ends))
+        for await (const page of readKeyPages(client, toWireRange({ key }), revision))
+          for (const record of page.kvs) census.note(record);
+      return census.machines();
+    },
     async close() {},
   };
 }
@@ -72,7 +86,7 @@ export async function openFileSource(
   });
   const file = { path, handle, signal };
   try {
-    const { header, leases, keys } = await checkFile(file, prefix);
+    const { header, leases, keys, machines } = await checkFile(file, prefix);
     return {
       revision: header.revision,
       clusterId: header.clusterId,
@@ -80,6 +94,7 @@ export async function openFileSource(
       keys,
       leaseSeconds: async (id) => leases.get(id) ?? 0,
       pages: () => filePages(file, prefix),
+      machines: async () => machines,
       close: () => handle.close(),
     };
   } catch (error) {
@@ -111,12 +126,14 @@ type CheckedFile = {
   readonly header: ExportHeader;
   readonly leases: ReadonlyMap<bigint, number>;
   readonly keys: number;
+  readonly machines: readonly FoundMachine[];
 };
 
 async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedFile> {
   const { path } = file;
   const hash = createHash("sha256");
   const leases = new Map<bigint, number>();
+  const census = new MachineCensus();
   let header: ExportHeader | null = null;
   let all = 0;
   let wanted = 0;
@@ -143,7 +160,9 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
       else if (line.kind === "lease") leases.set(line.id, line.ttlSeconds);
       else {
         all += 1;
-        if (startsWith(line.record.key, prefix)) wanted += 1;
+        if (!startsWith(line.record.key, prefix)) continue;
+        wanted += 1;
+        census.note(line.record);
       }
     }
   if (header === null || end === null || end.keys !== all) {
@@ -157,7 +176,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
       "invalid-input",
       `${path}: the content does not match the SHA-256 in the last line`,
     );
-  return { header, leases, keys: wanted };
+  return { header, leases, keys: wanted, machines: census.machines() };
 }
 
 type NumberedLine = { readonly line: ExportLine; readonly text: string; readonly number: number };

@@ -36,7 +36,7 @@ export type ImportCounts = {
   read: number;
   written: number;
   unchanged: number;
-  /** Skipped because of the lease mode, or because their lease had expired. */
+  /** Skipped because of the lease mode, because their lease had expired, or as keys of a machine's replicas or of a machine that was kept. */
   skipped: number;
   /** Present with a different value, which was kept. */
   conflicts: number;
@@ -66,9 +66,13 @@ export class ImportWriter {
   }
 
   /** Writes the records to the target. Throws an OperationError on a conflict, if that is the mode. */
-  async write(records: readonly ExportRecord[], signal: AbortSignal): Promise<void> {
+  async write(
+    records: readonly ExportRecord[],
+    isWanted: (record: ExportRecord) => boolean,
+    signal: AbortSignal,
+  ): Promise<void> {
     this.counts.read += records.length;
-    const wanted = await keepWanted(this.source, this.leaseMode, records);
+    const wanted = await keepWanted(this.source, this.leaseMode, records.filter(isWanted));
     this.counts.skipped += records.length - wanted.length;
     const batches = Array.from(splitBatches(wanted));
     for (let at = 0; at < batches.length; at += concurrency) {

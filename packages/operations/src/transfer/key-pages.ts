@@ -23,7 +23,7 @@ export type KeyPage = {
  */
 export async function* readKeyPages(
   client: RpcClient,
-  range: WireRange,
+  range: WireRange & { readonly keysOnly?: boolean },
   revision: number,
   serializable = false,
 ): AsyncGenerator<KeyPage, void, undefined> {

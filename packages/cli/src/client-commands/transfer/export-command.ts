@@ -57,6 +57,7 @@ export function addExportCommand(program: Command, io: CommandIo): void {
         revision: flags.rev,
         serializable,
         plaintext: flags.plain,
+        onWarning: (message: string) => void io.stderr.write(`Warning: ${message}\n`),
       };
       const { keys } = await runOperation(io, ({ exportKeys }, controls) =>
         exportKeys({ rpc: call }, outputOf(path, io), { ...options, ...controls }),

@@ -44,7 +44,11 @@ type ImportFlags = FlagValues<typeof importFlags>;
 const details = `Reads the source at one revision, writes the keys that are missing in this cluster, and then verifies all
 keys. An interrupted import can be repeated: keys that are already present are not written again. Revisions and versions
 are not preserved. Leases keep their IDs and start with their full TTL, and their holders must keep them alive in this
-cluster.`;
+cluster.
+
+A state machine is copied whole, without the records of its running replicas. If this cluster has it in another state, the import
+writes nothing, unless --on-conflict keep skips the machine. A machine in the format of Quorate 0.7.0 must first be converted with
+'quorate machine activate'.`;
 
 /** Adds the command. */
 export function addImportCommand(program: Command, io: CommandIo): void {
