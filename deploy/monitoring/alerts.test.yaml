@@ -187,7 +187,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateScheduleFails",schedule="invoices"}', value: 1 }
 
-  - name: machines with a stopped replica, a large state and two deploys, and a member with old data
+  - name: machines with a stopped replica, a large state, three deploys and the former format, and a member with old data
     interval: 1m
     input_series:
       - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="a"}', values: "1x40" }
@@ -197,6 +197,8 @@ tests:
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="orders",problem="near-limit",replica=""}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="stuck",problem="holds-version-back",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="rolling",problem="holds-version-back",replica="x"}', values: "_x30 1x10" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="forgotten",problem="awaits-activation",replica=""}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="former",problem="not-converted",replica=""}', values: "1x40" }
     promql_expr_test:
       - expr: 'count by (alertname, machine) (ALERTS{alertstate="firing",alertname=~"QuorateMachine.*"})'
         eval_time: 35m
@@ -204,3 +206,5 @@ tests:
           - { labels: '{alertname="QuorateMachineStopped",machine="seats"}', value: 1 }
           - { labels: '{alertname="QuorateMachineLarge",machine="orders"}', value: 1 }
           - { labels: '{alertname="QuorateMachineDeployStuck",machine="stuck"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineDeployStuck",machine="forgotten"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineNotConverted",machine="former"}', value: 1 }

@@ -246,7 +246,7 @@ groups:
           description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
       - alert: QuorateMachineStopped
-        # A member without a leader may report a problem that is over.
+        # A member without a leader may report a problem that is over. Only release 0.7.0 reports `disputed`.
         expr: |
           max by (job, cluster, machine, problem, replica) (quorate_machine_problem{problem=~"stopped-.*|disputed|unreadable"}
             and on (job, instance) etcd_server_has_leader == 1)
@@ -268,13 +268,23 @@ groups:
 
       - alert: QuorateMachineDeployStuck
         expr: |
-          max by (job, cluster, machine) (quorate_machine_problem{problem=~"holds-version-back|migration-fails|lacks-command"}
+          max by (job, cluster, machine) (quorate_machine_problem{problem=~"holds-version-back|migration-fails|awaits-activation"}
             and on (job, instance) etcd_server_has_leader == 1)
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "A new version or command of the state machine {{ $labels.machine }} has been unusable for 30 minutes."
-          description: "A replica still runs old code, or the migration fails. `quorate machine list` names the replica and the error."
+          summary: "A new version of the state machine {{ $labels.machine }} has been inactive for 30 minutes."
+          description: "Nobody has run `quorate machine activate`, a replica still runs old code, or the migration fails. `quorate machine list` shows which."
+
+      - alert: QuorateMachineNotConverted
+        expr: |
+          max by (job, cluster, machine) (quorate_machine_problem{problem="not-converted"}
+            and on (job, instance) etcd_server_has_leader == 1)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The state machine {{ $labels.machine }} still has the format of Quorate 0.7.0, in which an edited command can lose data."
+          description: "Upgrade all replicas, and run `quorate machine activate`. Edit no command until then."
 
   - name: quorate-info
     rules:

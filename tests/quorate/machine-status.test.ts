@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { connect, defineMachine } from "@quorate/client";
-import { readHead } from "@quorate/client/machine-layout";
 import type { MachineStatus } from "@quorate/client/machine-status";
 import { join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
@@ -48,13 +47,19 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
     stdout: "",
     stderr: "There are no machines under /shop/machine/\n",
   });
-  const { finishDeploy, redeploy } = await troubledMachines(context, url, "/shop/");
+  const { finishDeploy } = await troubledMachines(context, url, "/shop/");
 
   await context.test("machine list -w json has each machine's numbers, replicas and problems", async () => {
     const [healthy, ...others] = await list();
     assert.ok(healthy?.stateBytes);
     assert.deepEqual(healthy, {
-      ...{ name: oddName, version: 1, stateBytes: healthy.stateBytes, stateBytesMax: 64 * 2 ** 20 },
+      ...{
+        name: oddName,
+        format: 2,
+        version: 1,
+        stateBytes: healthy.stateBytes,
+        stateBytesMax: 64 * 2 ** 20,
+      },
       ...{ logBatches: 3, replicas: [{ replica: "web-1", version: 1, stopped: null }], problems: [] },
     });
     assert.deepEqual(
@@ -63,33 +68,28 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
         ...problems.map((one) => `${one.kind} ${one.replica}`.trim()),
       ]),
       [
-        ["disputed", "disputed"],
-        ["diverged", "stopped-diverged web-3"],
-        ["lacking", "lacks-command web-2"],
+        ["former", "stopped-diverged old", "not-converted"],
         ["later", "unreadable"],
         ["migrating", "migration-fails web-1"],
-        ["source"],
-        ["stopped", "stopped-missing-command web-3"],
+        ["stopped", "stopped-wrong-version web-2"],
         ["waiting", "holds-version-back web-2"],
       ],
     );
-    assert.equal(others.find(({ name }) => name === "diverged")?.logBatches, 0);
   });
 
   await context.test(
     "machine list prints each replica and why it has stopped, and escapes names",
     async () => {
       const { stdout } = await run("machine", "list");
-      assert.match(stdout, /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +\d+ B of 64\.0 MB +3 +1 +ok$/m);
+      assert.match(stdout, /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +current +\d+ B of 64\.0 MB +3 +1 +ok$/m);
       assert.match(
         stdout,
-        /^diverged .* 3 +critical\n(.*version 1\n){2} +replica web-3: version 1, stopped\n.*web-3: .*differs.*deterministic/m,
+        /^former +1 +0\.7\.0 .* 2 +critical\n +replica old: version 1, stopped\n.*\n.*old: .*differs.*\n.*upgrade Quorate on old/m,
       );
       assert.match(
         stdout,
         /^waiting .* warning\n.*web-1: version 2.*\n.*\n.*web-2: has version 1, so version 2 cannot/m,
       );
-      assert.match(stdout, /web-2: lacks reset/);
       assert.match(stdout, /web-1: the migration to version 2 fails: no such seat/);
     },
   );
@@ -103,11 +103,11 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
     for (const line of [
       'log_batches{machine="<b>a/\\"1\\"</b>\u001b[31m\\n"} 3',
       'version{machine="waiting"} 1',
-      'replicas{machine="diverged"} 3',
-      'stopped_replicas{machine="diverged"} 1',
+      'replicas{machine="stopped"} 2',
+      'stopped_replicas{machine="stopped"} 1',
       'stopped_replicas{machine="waiting"} 0',
-      'problem{machine="diverged",problem="stopped-diverged",replica="web-3"} 1',
-      'problem{machine="disputed",problem="disputed",replica=""} 1',
+      'problem{machine="stopped",problem="stopped-wrong-version",replica="web-2"} 1',
+      'problem{machine="former",problem="not-converted",replica=""} 1',
     ])
       assert.ok(lines.includes(`quorate_machine_${line}`), `${line} in ${lines.join("\n")}`);
     assert.doesNotMatch(lines.join(), /no such seat/);
@@ -122,25 +122,27 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
           ({ severity, rule, members, title }) => `${severity} ${rule} (${members.join()}): ${title}`,
         ),
         [
-          "critical diverged-machine (the application): the replicas of the machine disputed have different states",
-          "critical diverged-machine (web-3): the machine diverged has diverged on the replica web-3",
-          "critical stopped-machine (web-3): the machine stopped has stopped on the replica web-3, for lack of a command",
+          "critical diverged-machine (old): the machine former has diverged on the replica old",
+          "critical stopped-machine (web-2): the machine stopped has stopped on the replica web-2, for lack of the active version",
           "critical stopped-machine (the application): the keys of the machine later cannot be read",
           "warning inactive-machine-version (web-1): the migration of the machine migrating fails on the replica web-1",
           "warning inactive-machine-version (web-2): the new version of the machine waiting waits for the replica web-2",
-          "warning missing-machine-command (web-2): a command of the machine lacking is missing on the replica web-2",
+          "warning unconverted-machine (the application): the machine former still has the format of Quorate 0.7.0",
         ],
       );
       const [, command = ""] = /^quorate (.*?) {3}#/.exec(found[0]?.remedy[0] ?? "") ?? [];
-      assert.match((await runCommand(command.split(" "))).stdout, /^disputed .* critical$/m);
+      assert.match((await runCommand(command.split(" "))).stdout, /^former .* critical$/m);
     },
   );
 
   await context.test("a problem is no longer reported once its remedy is applied", async () => {
     await finishDeploy();
+    const title = "the new version of the machine waiting waits for its activation";
+    const { remedy } = await until(async () => (await findings()).find((one) => one.title === title) ?? null);
+    const [, command = ""] = /: quorate (.*)$/.exec(remedy.at(-1) ?? "") ?? [];
+    assert.equal((await runCommand(command.split(" "))).stdout, "Activated version 2 of waiting\n");
     await until(async () => (await metrics()).includes('quorate_machine_version{machine="waiting"} 2'));
-    assert.deepEqual(await redeploy(), [1, 1]);
-    await until(async () => !/machine (?:waiting|diverged|disputed)/.test(JSON.stringify(await findings())));
+    assert.doesNotMatch(JSON.stringify(await findings()), /machine waiting/);
   });
 });
 
@@ -162,8 +164,9 @@ test("a server reports a growing state of a connect() client before it is full, 
   const machine = await client.machine('the "files"', definition);
   /** Commands that overtake a checkpoint would make the sizes depend on the host's speed. */
   const isSettled = async (): Promise<boolean> => {
-    const head = readHead((await client.get('/quorate/machine/the "files"/head'))?.text() ?? "");
-    return head?.epoch === head?.checkpoint.epoch;
+    const prefix = '/quorate/machine/the "files"/checkpoint/';
+    const { keyValues } = await client.range({ prefix }, { keysOnly: true });
+    return new Set(keyValues.map((one) => one.keyText().split("/").at(-2))).size === 1;
   };
   const growWhile = (kind: string | undefined) =>
     until(async () => {

@@ -105,15 +105,16 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.open(`${url}/dashboard#coordination`);
     const text = await sees("Machines", /waiting/);
     assert.match(text, /<b>a\/"1"<\/b>\S*\[31m\S+\s+1\s+\d+ B of 64 MB\s+3 batches since the checkpoint/);
-    assert.match(text, /web-3 version 1 stopped\s+✕ web-3: .* differs from that of the majority/);
+    assert.match(text, /web-2 version 1 stopped\s+✕ web-2: .* has stopped on this replica/);
+    assert.match(text, /it has the format of Quorate 0\.7\.0.*upgrade Quorate on old/);
     assert.match(text, /web-2: has version 1, so version 2 cannot become active/);
     assert.match(text, /later\s+none\s+✕ its key head is damaged/);
     assert.equal(await browser.evaluate('document.querySelector("[data-kind=Machines] b")'), null);
     await sees("Locks", /None found/);
     await finishDeploy();
-    await sees("Machines", /waiting\s+2\s/);
+    await sees("Machines", /version 2 needs a migration; .* run quorate machine activate/);
     await browser.open(`${url}/dashboard?#overview`);
-    await browser.sees(/the machine diverged has diverged on the replica web-3/);
+    await browser.sees(/the machine stopped has stopped on the replica web-2/);
   });
 
   test("the key editor", async (context) => {

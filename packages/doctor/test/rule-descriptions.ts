@@ -248,20 +248,20 @@ export const ruleDescriptions: Readonly<
       "Read the errors with `quorate schedule list NAME`. If the job was removed on purpose, run `quorate schedule remove NAME`.",
     ],
     "diverged-machine": [
-      "The replicas of a state machine have computed different states from the same commands.",
-      "Make the commands deterministic and the same on all replicas. Then restart the replicas that the finding names.",
+      "The replicas of a state machine in the format of Quorate 0.7.0 have computed different states from the same commands.",
+      "Make the commands deterministic and the same on all replicas, and restart the replicas that the finding names. Then convert the machine.",
     ],
     "stopped-machine": [
-      "A replica has stopped serving a state machine, for example because its code lacks a command in the log.",
+      "A replica has stopped serving a state machine, for example because its code lacks the active version.",
       "Read the reason with `quorate machine list`, and deploy the code that the replica lacks.",
     ],
-    "missing-machine-command": [
-      "A running replica lacks a command of a state machine, so no replica can propose it.",
-      "Finish the deploy, or stop the replicas that the finding names.",
+    "unconverted-machine": [
+      "A state machine still has the format of Quorate 0.7.0, in which an edited command can lose data.",
+      "Upgrade all replicas, and run `quorate machine activate NAME`. Edit no command until then.",
     ],
     "inactive-machine-version": [
-      "A new version of a state machine is not active, because a running replica lacks it or its migration fails.",
-      "Finish the deploy, or correct the migration. `quorate machine list` shows its error.",
+      "A new version of a state machine is not active: nobody has activated it, a running replica lacks it, or its migration fails.",
+      "Finish the deploy or correct the migration, and run `quorate machine activate NAME`. `quorate machine list` shows a migration's error.",
     ],
     "large-machine": [
       "The state of a machine is near its size limit, or beyond it.",

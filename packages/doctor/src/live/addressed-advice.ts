@@ -9,7 +9,7 @@ import type { Cluster, Member } from "./cluster.ts";
 
 /** A command that connects to a member, up to its comment or the end of its clause. */
 const connectingCommand =
-  /\b(?:quorate|etcdctl) (?:alarm|compaction|defrag|doctor --cluster|encryption status|endpoint|get|machine list|member|registry|schedule|snapshot save|step-down|user)\b(?:'[^']*'|[^';])*?(?= {3}#|;|$)/g;
+  /\b(?:quorate|etcdctl) (?:alarm|compaction|defrag|doctor --cluster|encryption status|endpoint|get|machine activate|machine list|member|registry|schedule|snapshot save|step-down|user)\b(?:'[^']*'|[^';])*?(?= {3}#|;|$)/g;
 
 /** The flag that reaches a member from a shell. A replica of `join()` has no client URL, and is reached by its name. */
 export function endpointsFlag({ id, name, endpoint, members }: Member): string {

@@ -14,47 +14,46 @@ type Advice = (
   replicas: string,
 ) => Pick<Draft, "rule" | "severity" | "title" | "cause" | "remedy">;
 
-const determinism = [
-  "give all replicas the same code for each command",
-  "in a command, take the time from nowMs and random numbers from the input",
-];
+const sameCode = "give all replicas the same deterministic code for each command";
+const convert = "once all replicas are upgraded: quorate machine activate NAME";
 const shrink = [
   "propose commands that remove data; the state is measured again at the next checkpoint",
   "keep large values outside the machine, or split it into several machines",
 ];
 
-/** By the metric's label `problem`, worst first. */
+/** By the metric's label `problem`, worst first. Only a member of release 0.7.0 reports `disputed`. Any other kind is ignored. */
 const advice: Readonly<Record<string, Advice>> = {
   disputed: (machine) => ({
     rule: "diverged-machine",
     severity: "critical",
     title: `the replicas of ${machine} have different states`,
-    cause:
-      "the same commands gave different results, and no state has a majority; every replica rejects calls, and the log is kept",
+    cause: "in the format of Quorate 0.7.0 every replica runs each command, and no result has a majority",
     remedy: [
-      ...determinism,
+      sameCode,
       "restart the replicas with that code; each runs the log again, so results may change",
+      convert,
     ],
   }),
   "stopped-diverged": (machine, replicas) => ({
     rule: "diverged-machine",
     severity: "critical",
     title: `${machine} has diverged on ${replicas}`,
-    cause: "its state there differed from the majority's at a checkpoint, so calls of the machine fail there",
-    remedy: [...determinism, `restart ${replicas}, to load the majority's state`],
+    cause:
+      "in the format of Quorate 0.7.0 every replica runs each command, and the state there differed from the majority's",
+    remedy: [sameCode, `restart ${replicas}, to load the majority's state`, convert],
   }),
   "stopped-missing-command": (machine, replicas) => ({
     rule: "stopped-machine",
     severity: "critical",
     title: `${machine} has stopped on ${replicas}, for lack of a command`,
-    cause: "the log has a command that the code there lacks, and a replica never skips a command",
-    remedy: [`deploy the code that has the command to ${replicas}`],
+    cause: "in the format of Quorate 0.7.0 every replica runs each command, and the code there lacks one",
+    remedy: [`deploy the code that has the command to ${replicas}`, convert],
   }),
   "stopped-wrong-version": (machine, replicas) => ({
     rule: "stopped-machine",
     severity: "critical",
     title: `${machine} has stopped on ${replicas}, for lack of the active version`,
-    cause: "the code there does not have the version of the stored state",
+    cause: "the code there lacks the version of the stored state, so calls of this machine fail there",
     remedy: [`deploy code that has the active version to ${replicas}`],
   }),
   "stopped-other": (machine, replicas) => ({
@@ -93,23 +92,34 @@ const advice: Readonly<Record<string, Advice>> = {
     severity: "warning",
     title: `the migration of ${machine} fails on ${replicas}`,
     cause: "migrate fails on the present state, so the former version stays active",
-    remedy: ["deploy code with a corrected migrate, or roll the deploy back"],
+    remedy: ["deploy code with a corrected migrate and activate it again, or roll the deploy back"],
   }),
   "holds-version-back": (machine, replicas) => ({
     rule: "inactive-machine-version",
     severity: "warning",
     title: `the new version of ${machine} waits for ${replicas}`,
     cause:
-      "a version becomes active once all running replicas have it; this is expected during a rolling deploy",
-    remedy: [`deploy the new code to ${replicas}, or stop the old code there`],
+      "a migration can be activated only when all running replicas have it; this is expected during a rolling deploy",
+    remedy: [
+      `deploy the new code to ${replicas}, or stop the old code there`,
+      "then: quorate machine activate NAME",
+    ],
   }),
-  "lacks-command": (machine, replicas) => ({
-    rule: "missing-machine-command",
+  "awaits-activation": (machine) => ({
+    rule: "inactive-machine-version",
     severity: "warning",
-    title: `a command of ${machine} is missing on ${replicas}`,
+    title: `the new version of ${machine} waits for its activation`,
     cause:
-      "a command is rejected until all running replicas have it; this is expected during a rolling deploy",
-    remedy: [`deploy the code that has the command to ${replicas}, or stop the old code there`],
+      "a migration runs only on request; until then the former version's commands run, and a rollback works",
+    remedy: ["once the deploy is complete: quorate machine activate NAME"],
+  }),
+  "not-converted": (machine) => ({
+    rule: "unconverted-machine",
+    severity: "warning",
+    title: `${machine} still has the format of Quorate 0.7.0`,
+    cause:
+      "its log holds inputs, which every start runs again, so an edited command can lose acknowledged data",
+    remedy: ["edit no command until the machine is converted", convert],
   }),
 };
 
@@ -127,12 +137,15 @@ export function machineProblems({ responding }: Cluster): readonly Draft[] {
       ([name, all]): Draft => {
         const replicas = all.map(({ labels }) => labels["replica"] ?? "");
         const { remedy, ...rest } = adviceFor(`the machine ${name}`, replicasText(replicas));
+        // Any client chooses the name, so only a harmless one goes into a command.
+        const word = /^\w[\w.-]*$/.test(name ?? "") ? name : "NAME";
+        const steps = remedy.map((step) => step.replace(/activate NAME$/, `activate ${word}`));
         return {
           ...rest,
           confidence: "high",
           members: [member],
           atFault: replicas.map((replica) => replica || "the application"),
-          remedy: ["quorate machine list   # each replica's version and error", ...remedy],
+          remedy: ["quorate machine list   # each replica's version and error", ...steps],
           evidence: replicas.map((replica) => [
             member,
             metric,

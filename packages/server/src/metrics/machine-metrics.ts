@@ -57,7 +57,7 @@ export class MachineMetrics {
     );
     metricSet.gauge(
       "quorate_machine_problem",
-      "1 for each current problem of a machine. The problem is stopped-diverged, stopped-missing-command, stopped-wrong-version, stopped-other, lacks-command, holds-version-back or migration-fails, or without a replica disputed, near-limit, full or unreadable.",
+      "1 for each current problem of a machine. The problem is stopped-diverged, stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, near-limit, full or unreadable.",
       () => this.machines().flatMap(problemSeries),
     );
   }

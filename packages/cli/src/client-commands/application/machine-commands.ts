@@ -1,19 +1,38 @@
 /**
- * `machine list`: the state machines that an application runs with `cluster.machine`.
+ * `machine list|get|log|activate|remove`: the state machines that an application runs with `cluster.machine`. None needs its code.
  */
 
-import { type MachineStatus, readMachines } from "@quorate/client/machine-status";
+import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
+import type { Activated, CommandRow, MachineTools } from "@quorate/client/machine-tools";
 import { bytesText } from "@quorate/foundation";
 import type { Command } from "commander";
 import type { Column, RowColour } from "../../terminal/table.ts";
 import { escapeText } from "../../terminal-text.ts";
-import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
-import type { CommandIo } from "../command-io.ts";
+import type { CommandContext } from "../command-context.ts";
+import {
+  type CommandInput,
+  defineCommand,
+  defineGroup,
+  rejectExtraArguments,
+} from "../command-definition.ts";
+import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
+import { type CommandIo, interruptSignal } from "../command-io.ts";
+import { confirm } from "../confirmation.ts";
+import { duration, toggle } from "../flags.ts";
+import { dataExcerpt, printData } from "../output/plain-data.ts";
+import { rejectOtherFormats } from "../output/simple-or-json.ts";
 import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
+
+type LogLine = Readonly<Record<(typeof logFields)[number] | "outcome", string>>;
+
+const logFields = ["index", "time", "replica", "command", "id", "input"] as const;
+const excerptLength = 48;
+const namesMax = 20;
 
 const columns: readonly Column<MachineStatus>[] = [
   { title: "MACHINE", cell: ({ name }) => name },
   { title: "VERSION", isNumber: true, cell: ({ version }) => String(version ?? "-") },
+  { title: "FORMAT", cell: ({ format }) => (format === null ? "-" : format === 1 ? "0.7.0" : "current") },
   { title: "STATE", cell: sizeText },
   { title: "LOG", isNumber: true, cell: ({ logBatches }) => String(logBatches ?? "-") },
   { title: "REPLICAS", isNumber: true, cell: ({ replicas }) => String(replicas.length) },
@@ -21,13 +40,18 @@ const columns: readonly Column<MachineStatus>[] = [
 
 /** Adds the commands. */
 export function addMachineCommands(program: Command, io: CommandIo): void {
-  const group = defineGroup(program, io, "machine", "show an application's state machines");
+  const group = defineGroup(
+    program,
+    io,
+    "machine",
+    "inspect, activate and remove an application's state machines",
+  );
   defineCommand(group, io, {
     name: "list",
     usage: "",
     summary: "list the state machines, with their versions, sizes, replicas and problems",
-    details: `VERSION is the active version. STATE is the size at the latest checkpoint, and LOG counts the batches of commands since
-then. Each replica that has the machine open follows, with the newest version of its code. A replica that has died is listed
+    details: `VERSION is the active version. FORMAT is 0.7.0 until a machine of that release is converted. STATE is the size at the latest
+checkpoint, and LOG counts the batches of commands since then. Each replica that has the machine open follows, with the newest version of its code. A replica that has died is listed
 until its lease expires.`,
     examples: ["quorate machine list", "quorate machine list -w json"],
     flags: prefixFlags,
@@ -35,15 +59,7 @@ until its lease expires.`,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 0, "machine list takes no arguments");
       const prefix = await prefixOf(flags, context);
-      const { client } = await context.connect();
-      const { machines, hasMore } = await readMachines(
-        prefix,
-        Number.POSITIVE_INFINITY,
-        async ({ from, to, ...options }) => {
-          const { keyValues } = await client.range({ from, to }, options);
-          return keyValues.map((one) => ({ key: one.keyText(), value: one.text(), version: one.version }));
-        },
-      );
+      const { machines, hasMore } = await listMachines(context, prefix, Number.POSITIVE_INFINITY);
       if (hasMore)
         io.stderr.write(`Warning: the list ends at a key under ${prefix}machine/ that is not UTF-8\n`);
       showRows(context, {
@@ -55,6 +71,191 @@ until its lease expires.`,
       });
     },
   });
+  const named = { usage: "<name>", isForApplications: true } as const;
+  defineCommand(group, io, {
+    ...named,
+    name: "get",
+    summary: "print a machine's current state",
+    details: `With -w json, the output is {"name", "version", "state"}. A value that JSON lacks is an object with one property: $map, $set,
+$date, $bytes, $bigint, $number or $undefined. An object that occurs several times is {"$id", "$value"} the first time, and then
+{"$ref"}. A property of the state whose name begins with $ gets a second $.`,
+    examples: ["quorate machine get shop", "quorate machine get shop -w json | jq .state"],
+    flags: prefixFlags,
+    run: (input, context) =>
+      withMachine(input, context, async (machine, name) => {
+        const { version, state } = await machine.readState();
+        const { output } = context;
+        if (output.format === "json") await printData(output, { name, version, state }, "json");
+        else await printData(output, state, "text");
+      }),
+  });
+  defineCommand(group, io, {
+    ...named,
+    name: "log",
+    summary: "list a machine's commands since its latest checkpoint",
+    details: `The log is not a history: each checkpoint empties it. It has a command's input only if the command has taken effect. Long values
+are shortened; -w json has them whole, in the form of 'machine get'. A machine in the format of 0.7.0 has only times, IDs and inputs.`,
+    examples: ["quorate machine log shop", "quorate machine log shop -w json"],
+    flags: prefixFlags,
+    run: (input, context) =>
+      withMachine(input, context, async (machine, name) => {
+        const rows = await machine.readLog();
+        if (context.output.format === "json") return printData(context.output, rows.map(logJson), "json");
+        showRows<LogLine>(context, {
+          columns: logFields.map((field) => ({
+            ...{ title: field.toUpperCase(), isNumber: field === "index" },
+            cell: (line) => line[field],
+          })),
+          rows: rows.map(logLine),
+          whenEmpty: `The machine ${escapeText(name)} has no commands since its checkpoint`,
+          errorColumn: { title: "OUTCOME", cell: ({ outcome }) => outcome },
+        });
+      }),
+  });
+  defineCommand(group, io, {
+    ...named,
+    name: "activate",
+    summary: "run a machine's waiting migration, or convert it from the format of 0.7.0",
+    details: `Run it when a deploy is complete and will not be rolled back: older code cannot use the machine afterwards. A running replica
+does the work, and commands wait meanwhile. If a running replica lacks the new version or runs Quorate 0.7.0, the command fails and
+names it. If there is nothing to do, it succeeds.`,
+    examples: ["quorate machine activate shop"],
+    flags: { timeout: duration(120_000, "withdraw the request after this time"), ...prefixFlags },
+    async run(input, context) {
+      const { timeout } = input.flags;
+      if (timeout <= 0) throw badArguments("--timeout must be positive");
+      await withMachine(input, context, async (machine, name) => {
+        const result = await activate(machine, io, timeout);
+        const { version, isConverted, isMigrated } = result;
+        const { output } = context;
+        output.show({
+          simple() {
+            if (isConverted) output.line(`Converted ${name} from the format of Quorate 0.7.0`);
+            if (isMigrated) output.line(`Activated version ${version} of ${name}`);
+            else if (!isConverted)
+              output.line(
+                `Nothing to do: version ${version} of ${name} is active, and no migration is waiting`,
+              );
+          },
+          json: () => ({ name, ...result }),
+        });
+      });
+    },
+  });
+  defineCommand(group, io, {
+    ...named,
+    name: "remove",
+    summary: "delete a machine with its state",
+    details: `Deletes all of the machine's keys at once. It fails while a replica has the machine open. Code that opens the machine later
+starts from the initial state.`,
+    examples: ["quorate machine remove shop"],
+    flags: { yes: toggle("do not ask for confirmation"), ...prefixFlags },
+    run: (input, context) =>
+      withMachine(input, context, async (machine, name) => {
+        const keys = await machine.remove(async () => {
+          if (input.flags.yes) return;
+          await confirm(io, {
+            question: `This deletes the machine ${escapeText(name)} and its state for good. Type yes to remove it: `,
+            remedy: "add --yes to delete the machine and its state",
+            refusal: "not confirmed; nothing was changed",
+          });
+        });
+        const { output } = context;
+        output.show({ simple: () => output.line(`Removed ${name}`), json: () => ({ name, keys }) });
+      }),
+  });
+}
+
+async function listMachines({ connect }: CommandContext, prefix: string, limit: number): Promise<Machines> {
+  const { client } = await connect();
+  return readMachines(prefix, limit, async ({ from, to, ...options }) => {
+    const { keyValues } = await client.range({ from, to }, options);
+    return keyValues.map((one) => ({ key: one.keyText(), value: one.text(), version: one.version }));
+  });
+}
+
+/** Calls `use` with the machine that the argument names, and words its errors for an operator. */
+async function withMachine(
+  { args, flags }: CommandInput<typeof prefixFlags>,
+  context: CommandContext,
+  use: (machine: MachineTools, name: string) => Promise<void>,
+): Promise<void> {
+  const [name = ""] = args;
+  if (name === "") throw badArguments("give a machine's name; see quorate machine list");
+  rejectExtraArguments(args, 1, "give one machine's name");
+  rejectOtherFormats(context.output);
+  const prefix = await prefixOf(flags, context);
+  const { client } = await context.connect();
+  const { ClientError } = await import("@quorate/client/error");
+  const { MachineTools } = await import("@quorate/client/machine-tools");
+  try {
+    await use(new MachineTools(client, prefix, name), name);
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.endpoint !== null) throw error;
+    let { message } = error;
+    if (error.code === "machine-stopped")
+      message = message
+        .replace("has stopped on this replica", "cannot be read")
+        .replace(/ on this replica|, and restart this replica/, "");
+    else if (error.code === "not-found") {
+      const { machines, hasMore } = await listMachines(context, prefix, namesMax);
+      const names = [...machines.map((one) => one.name), ...(hasMore ? ["…"] : [])];
+      message +=
+        names.length === 0
+          ? `, nor any other under ${prefix}machine/`
+          : `; the machines are: ${names.join(", ")}`;
+    }
+    throw new CommandFailure(clientExitCode.failure, escapeText(message), { cause: error });
+  }
+}
+
+async function activate(machine: MachineTools, io: CommandIo, timeoutMs: number): Promise<Activated> {
+  const interrupt = interruptSignal(io);
+  const signal = AbortSignal.any([
+    interrupt.signal,
+    AbortSignal.timeout(Math.min(Math.ceil(timeoutMs), 2 ** 31 - 1)),
+  ]);
+  try {
+    return await machine.activate(signal);
+  } catch (error) {
+    if (!signal.aborted || error !== signal.reason) throw error;
+    const outcome = "the request is withdrawn, but may have taken effect: see quorate machine list";
+    throw interrupt.signal.aborted
+      ? new CommandFailure(clientExitCode.signalled, `interrupted; ${outcome}`)
+      : new CommandFailure(clientExitCode.failure, `no replica has finished within --timeout; ${outcome}`);
+  } finally {
+    interrupt.dispose();
+  }
+}
+
+/** The fields of a command's outcome, the first of which is its kind. */
+function outcomeOf(row: CommandRow): Readonly<Record<string, unknown>> & { readonly outcome: string | null } {
+  const { command, outcome } = row;
+  if (outcome === null) return { outcome: null };
+  if (command === "") return { outcome: "housekeeping" };
+  if (outcome.kind === "returned")
+    return { outcome: "input" in row ? "returned" : "repeated", result: outcome.value };
+  if (outcome.kind === "threw") return { outcome: "threw", error: outcome.message };
+  return { outcome: "rejected", reason: outcome.kind === "unknown" ? "version-inactive" : outcome.reason };
+}
+
+function logJson(row: CommandRow): object {
+  const { index, nowMs, outcome: _, ...rest } = row;
+  return { index, time: new Date(nowMs).toJSON(), ...rest, ...outcomeOf(row) };
+}
+
+function logLine(row: CommandRow): LogLine {
+  const { outcome, ...details } = outcomeOf(row);
+  const shown = Object.values(details).filter((value) => value !== undefined);
+  return {
+    index: String(row.index ?? "-"),
+    time: new Date(row.nowMs).toJSON() ?? "-",
+    replica: row.replica ?? "-",
+    command: row.command || "-",
+    id: row.id ?? "-",
+    input: row.input === undefined ? "-" : dataExcerpt(row.input, excerptLength),
+    outcome: [outcome ?? "-", ...shown.map((value) => dataExcerpt(value, 2 * excerptLength))].join(" "),
+  };
 }
 
 function sizeText({ stateBytes, stateBytesMax }: MachineStatus): string {

@@ -178,9 +178,10 @@ function* codeProblems(head: MachineHead, serving: readonly RunningRecord[]): Ge
       `has version ${version}, so version ${waiting} cannot become active`,
       replica,
     );
-  for (const { replica, migrationFailure } of serving)
-    if (typeof migrationFailure === "string") yield warning("migration-fails", migrationFailure, replica);
-  if (lagging.length === 0)
+  const failing = serving.filter(({ migrationFailure }) => typeof migrationFailure === "string");
+  for (const { replica, migrationFailure } of failing)
+    yield warning("migration-fails", String(migrationFailure), replica);
+  if (lagging.length === 0 && failing.length === 0)
     yield warning(
       "awaits-activation",
       `version ${waiting} needs a migration; once the deploy is complete, run quorate machine activate`,

@@ -1,0 +1,243 @@
+/** `machine get|log|activate|remove`, and `export` and `import` of machines, with real replicas. */
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { before, describe, type TestContext, test } from "node:test";
+import { type Client, defineMachine } from "@quorate/client";
+import { scratch, until } from "@quorate/testkit";
+import { type Shell, startCluster } from "../support/command-cluster-fixture.ts";
+import { formerReplica, replicaOf, tally, tenfold, unmigratable } from "../support/troubled-machines.ts";
+
+const box = defineMachine({
+  initial: { value: null as unknown, count: 0 },
+  commands: {
+    set(state, value: unknown) {
+      state.value = value;
+      return ++state.count;
+    },
+    fill: (state, length: number) => void (state.value = "x".repeat(length)),
+    fail: () => assert.fail("sold\u001b[31m out"),
+  },
+});
+
+const pathOf = (name: string): string => `/quorate/machine/${name}/`;
+const keysOf = async (client: Client, prefix: string): Promise<string[]> =>
+  (await client.getAll(prefix)).map((one) => one.keyText().slice(prefix.length));
+
+describe("machines", () => {
+  let shell: Shell;
+  let target: Shell;
+  before(async () => {
+    ({ shell } = await startCluster(["a"]));
+    ({ shell: target } = await startCluster(["b"]));
+  });
+  const replica = (context: TestContext, name = "web-1", at = shell) =>
+    replicaOf(context, at.endpoints, name);
+  const json = async (line: string, at = shell): Promise<unknown> =>
+    JSON.parse(await at.ok(`${line} -w json`));
+
+  test("get prints every kind of value, escaped, as text and as JSON", async (context) => {
+    const machine = await (await replica(context)).machine("kinds", box);
+    const value: Record<string, unknown> = {
+      map: new Map([["a", new Set([1n])]]),
+      $date: new Date(0),
+      "b\n": Uint8Array.of(1, 2, 3),
+      odd: [undefined, Number.NaN, -0, "\u001b[31m\u009b"],
+    };
+    value["self"] = value;
+    await machine.propose("set", value);
+    assert.equal(
+      await shell.ok("machine get kinds"),
+      String.raw`{
+  value: #1 {
+    map: Map(1) {
+      "a" => Set(1) { 1n }
+    },
+    $date: Date(1970-01-01T00:00:00.000Z),
+    "b\n": Bytes(010203),
+    odd: [undefined, NaN, -0, "\u001b[31m\u009b"],
+    self: <same as #1>
+  },
+  count: 1
+}
+`,
+    );
+    const $value = {
+      map: { $map: [["a", { $set: [{ $bigint: "1" }] }]] },
+      $$date: { $date: "1970-01-01T00:00:00.000Z" },
+      "b\n": { $bytes: "AQID" },
+      odd: [{ $undefined: true }, { $number: "NaN" }, { $number: "-0" }, "\u001b[31m\u009b"],
+      self: { $ref: 1 },
+    };
+    const state = { value: { $id: 1, $value }, count: 1 };
+    assert.deepEqual(await json("machine get kinds"), { name: "kinds", version: 1, state });
+  });
+
+  test("get prints a list that is nested deeper than the stack", async (context) => {
+    let list: unknown = "last";
+    for (let depth = 0; depth < 20_000; depth++) list = [list];
+    await (await (await replica(context)).machine("deep", box)).propose("set", list);
+    assert.ok((await shell.ok("machine get deep -w json")).includes(`${"[".repeat(20_000)}"last"]`));
+  });
+
+  test("an unknown name lists the machines, and damaged keys are reported", async (context) => {
+    const client = await replica(context);
+    await client.put("/other/machine/broken/head", "{}");
+    for (const verb of ["get", "log", "activate", "remove"])
+      await shell.fails(
+        `machine ${verb} absent --prefix /other`,
+        /no machine "absent"; the machines are: broken\n/,
+      );
+    await shell.fails(
+      "machine get broken --prefix /other",
+      /^Error: machine "broken" cannot be read: the key/,
+    );
+    await shell.ok("machine remove broken --prefix /other --yes");
+    await shell.fails("machine get broken --prefix /other", /nor any other under \/other\/machine\//);
+  });
+
+  test("log lists each command with its outcome", async (context) => {
+    const machine = await (await replica(context)).machine("logged", box);
+    for (let count = 0; count < 2; count++) await machine.propose("set", { seat: 7n }, { id: "order" });
+    await assert.rejects(machine.propose("fail"));
+    await assert.rejects(machine.propose("set", 0, { id: "order" }));
+    assert.partialDeepStrictEqual(await json("machine log logged"), [
+      {
+        replica: "web-1",
+        command: "set",
+        id: "order",
+        input: { seat: { $bigint: "7" } },
+        outcome: "returned",
+        result: 1,
+      },
+      { command: "set", outcome: "repeated", result: 1 },
+      { command: "fail", outcome: "threw", error: "sold\u001b[31m out" },
+      { command: "set", outcome: "rejected", reason: "id-reused" },
+    ]);
+    const text = await shell.ok("machine log logged");
+    assert.match(text, /^ *\d+ +\d{4}-\S+Z +web-1 +set +order +\{ seat: 7n \} +returned 1$/m);
+    assert.match(text, /fail .* threw "sold\\u001b\[31m out"$/m);
+  });
+
+  test("remove deletes all keys, but only when confirmed and when no replica has the machine open", async (context) => {
+    const client = await replica(context);
+    const machine = await client.machine("gone", tally);
+    await (await client.machine("gone-not", tally)).propose("add");
+    await machine.propose("add");
+    await shell.fails("machine remove gone --yes", /is open on replica web-1, and would start again/);
+    await machine.close();
+    await shell.fails("machine remove gone", /without a terminal: add --yes/);
+    assert.notDeepEqual(await keysOf(client, pathOf("gone")), []);
+    assert.equal(await shell.ok("machine remove gone --yes"), "Removed gone\n");
+    assert.deepEqual(await keysOf(client, pathOf("gone")), []);
+    assert.match(await shell.ok("machine get gone-not"), /count: 1/);
+  });
+
+  test("activate runs the migration once every replica has it, and names what prevents it", async (context) => {
+    const [one, two] = [await replica(context), await replica(context, "web-2")];
+    const old = await two.machine("deploy", tally);
+    await old.propose("add");
+    assert.match(await shell.ok("machine activate deploy"), /^Nothing to do: version 1 of deploy is active/);
+    const faulty = await one.machine("deploy", unmigratable);
+    await shell.fails("machine activate deploy", /version 2: replica web-2 has version 1; try again/);
+    await old.close();
+    await shell.fails("machine activate deploy", /the migration to version 2 fails: no such seat/);
+    await faulty.close();
+    assert.deepEqual(await keysOf(one, `${pathOf("deploy")}running/`), []);
+    await shell.fails("machine activate deploy", /is not open on any replica/);
+    await one.machine("deploy", tenfold);
+    const both = await Promise.all([
+      shell.ok("machine activate deploy"),
+      shell.ok("machine activate deploy"),
+    ]);
+    assert.ok(both.includes("Activated version 2 of deploy\n"), both.join());
+    assert.deepEqual(await json("machine get deploy"), { name: "deploy", version: 2, state: { count: 10 } });
+  });
+
+  test("activate withdraws its request at a timeout and at Ctrl-C", async (context) => {
+    const client = await replica(context);
+    await (await client.machine("frozen", tally)).close();
+    const record = { replica: "paused", version: 2, migratesTo: 2, commands: {}, wallMs: 0 };
+    const lease = await client.lease({ ttlSeconds: 60 });
+    await client.put(`${pathOf("frozen")}running/peer/x`, JSON.stringify(record), { lease });
+    const request = () => client.get(`${pathOf("frozen")}running/request`);
+    await shell.fails(
+      "machine activate frozen --timeout 200ms",
+      /within --timeout; the request is withdrawn/,
+    );
+    assert.equal(await request(), null);
+    const running = shell.start("machine activate frozen");
+    assert.deepEqual((await until(request)).json(), { version: 2 });
+    running.interrupt();
+    assert.equal((await running.result).code, 130);
+    assert.equal(await request(), null);
+  });
+
+  test("a machine of 0.7.0 is readable and importable only after activate has converted it", async (context) => {
+    const client = await replica(context);
+    const former = await formerReplica(client, pathOf("former"));
+    const machine = await client.machine("former", tally);
+    assert.equal(await shell.ok("machine get former"), "{ count: 0 }\n");
+    await machine.propose("add", 5);
+    await shell.fails("machine get former", /format of Quorate 0\.7\.0.*quorate machine activate/);
+    assert.partialDeepStrictEqual(await json("machine log former"), [
+      { command: "add", input: 5, outcome: null },
+    ]);
+    const file = join(scratch(context), "all.jsonl");
+    const exporting = `export ${file} --prefix ${pathOf("former")}`;
+    const problem = /the machine "former" has the format of Quorate 0\.7\.0.*quorate machine activate/;
+    assert.match((await shell.run(exporting)).stderr, problem);
+    for (const source of [`--file ${file}`, `--from ${shell.endpoints}`])
+      await target.fails(`import ${source}`, problem);
+    assert.equal(await target.ok("get / --prefix --keys-only"), "");
+    await shell.fails("machine activate former", /Quorate 0\.7\.0 runs on replica old/);
+    await former.revoke();
+    assert.equal(
+      await shell.ok("machine activate former"),
+      "Converted former from the format of Quorate 0.7.0\n",
+    );
+    assert.doesNotMatch((await shell.run(exporting)).stderr, /Warning/);
+    await target.ok(`import --file ${file}`);
+    assert.equal(await target.ok("machine get former"), "{ count: 5 }\n");
+  });
+
+  test("export and import carry a running machine with its checkpoint, its log and its IDs", async (context) => {
+    const client = await replica(context);
+    const path = pathOf("moved");
+    const machine = await client.machine("moved", box);
+    // A large checkpoint lets a large entry stay in the log.
+    await machine.propose("fill", 2_000_000);
+    await until(async () => (await keysOf(client, `${path}log/`)).length === 0);
+    await machine.propose("set", "first", { id: "once" });
+    await machine.propose("fill", 600_000);
+    await client.put(`${path}turn/dead`, '{"holder":"dead","patienceMs":600000}');
+    const kinds = async (at: Client) =>
+      [...new Set((await keysOf(at, path)).map((key) => key.split("/")[0]))].join();
+    assert.equal(await kinds(client), "changes,checkpoint,head,log,running,tip,turn");
+    const file = join(scratch(context), "moved.jsonl");
+    await shell.ok(`export ${file} --prefix ${path}`);
+
+    const there = await replica(context, "web-9", target);
+    for (const source of [`--file ${file} --leases drop`, `--from ${shell.endpoints} --prefix ${path}`]) {
+      for (let count = 0; count < 2; count++)
+        assert.partialDeepStrictEqual(await json(`import ${source}`, target), { skipped: 2, missing: 0 });
+      assert.equal(await kinds(there), "changes,checkpoint,head,log,tip");
+      const copy = await there.machine("moved", box);
+      assert.equal(await copy.read(({ value }) => String(value).length), 600_000);
+      assert.equal(await copy.propose("set", "first", { id: "once" }), 1);
+      assert.equal(await copy.propose("set", "second"), 2);
+
+      for (const mode of ["fail", "overwrite"])
+        await target.fails(
+          `import ${source} --on-conflict ${mode}`,
+          /"moved" already exists with a different state/,
+        );
+      assert.partialDeepStrictEqual(await json(`import ${source} --on-conflict keep`, target), {
+        written: 0,
+      });
+      assert.equal(await target.ok("machine get moved"), '{ value: "second", count: 2 }\n');
+      await copy.close();
+      await target.ok("machine remove moved --yes");
+    }
+  });
+});
