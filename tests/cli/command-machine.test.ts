@@ -115,8 +115,11 @@ describe("machines", () => {
       { command: "set", outcome: "rejected", reason: "id-reused" },
     ]);
     const text = await shell.ok("machine log logged");
-    assert.match(text, /^ *\d+ +\d{4}-\S+Z +web-1 +set +order +\{ seat: 7n \} +returned 1$/m);
-    assert.match(text, /fail .* threw "sold\\u001b\[31m out"$/m);
+    assert.match(
+      text,
+      /^ *\d+ +\d{4}-\S+Z +web-1 +set +returned\n +id: "order"\n +input: \{ seat: 7n \}\n +result: 1$/m,
+    );
+    assert.match(text, /fail +threw\n +error: "sold\\u001b\[31m out"$/m);
   });
 
   test("remove deletes all keys, but only when confirmed and when no replica has the machine open", async (context) => {

@@ -25,8 +25,8 @@ import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
 
 type LogLine = Readonly<Record<(typeof logFields)[number] | "outcome", string>>;
 
-const logFields = ["index", "time", "replica", "command", "id", "input"] as const;
-const excerptLength = 48;
+const logFields = ["index", "time", "replica", "command"] as const;
+const excerptLength = 200;
 const namesMax = 20;
 
 const columns: readonly Column<MachineStatus>[] = [
@@ -246,15 +246,16 @@ function logJson(row: CommandRow): object {
 
 function logLine(row: CommandRow): LogLine {
   const { outcome, ...details } = outcomeOf(row);
-  const shown = Object.values(details).filter((value) => value !== undefined);
+  const fields = Object.entries({ id: row.id ?? undefined, input: row.input, ...details });
+  const lines = fields.flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}: ${dataExcerpt(value, excerptLength)}`],
+  );
   return {
     index: String(row.index ?? "-"),
     time: new Date(row.nowMs).toJSON() ?? "-",
     replica: row.replica ?? "-",
     command: row.command || "-",
-    id: row.id ?? "-",
-    input: row.input === undefined ? "-" : dataExcerpt(row.input, excerptLength),
-    outcome: [outcome ?? "-", ...shown.map((value) => dataExcerpt(value, 2 * excerptLength))].join(" "),
+    outcome: [outcome ?? "-", ...lines].join("\n"),
   };
 }
 
