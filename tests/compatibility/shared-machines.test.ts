@@ -191,7 +191,7 @@ test("a machine of connect() follows a version switch of 0.7.0, and converts onl
   const [oldClient, client] = [await connect(former, "old"), await connect(current, "new")];
   stack.defer(() => load.stopCallers());
   const start = async (replica: Client, definition: Definition | ReturnType<typeof withMigration>) => {
-    const shop = await replica.machine("shop", definition as Definition, { onError: load.onError });
+    const shop = await replica.machine("shop", definition, { onError: load.onError });
     load.start(shop);
     return shop;
   };
@@ -214,7 +214,7 @@ test("a machine of connect() follows a version switch of 0.7.0, and converts onl
   await load.untilCheckpoint(client);
   assert.equal((await load.untilCheckpoint(client)).format, 1, "the new replicas trim the log");
   await load.stopCallers();
-  await using returned = await oldClient.machine("shop", withMigration(former) as unknown as Definition);
+  await using returned = await oldClient.machine("shop", withMigration(former));
   await load.check(returned, shop, other);
   await returned.close();
 

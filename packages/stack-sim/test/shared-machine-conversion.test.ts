@@ -95,7 +95,7 @@ test("machine conversion: older code opens a machine of format 1 that it cannot 
   withClients(async ({ start }) => {
     const { client } = start("a");
     await storeFixture(client, 1);
-    const { add: _, ...commands } = tally.commands;
+    const commands = { drop: tally.commands.drop };
     const older = defineMachine({ initial: { count: 0, texts: new Map<string, string>() }, commands });
     const assertStopped = async (message: RegExp): Promise<void> => {
       const errors: ClientError[] = [];
@@ -141,4 +141,40 @@ test("machine conversion: a replica that meets an uninitialized constant after i
     await assert.rejects(b.activate(), { code: "machine-stopped", message: /before initialization/ });
     const factor = 1;
     assert.equal(await countOf(a), 8);
+  }));
+
+test("shared machine: the keys of format 2 open with every kind of change, and with their IDs and fields", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    await storeFixture(client, 2);
+    const never = (_state: unknown, _input: unknown): unknown => assert.fail("a command has run");
+    const initial: Record<string, unknown> = { count: 0, deleted: 1 };
+    const commands = { add: never, reject: never, store: never };
+    const a = await client.machine("tally", defineMachine({ initial, commands }));
+    assert.equal(await a.propose("add", 5, { id: "in-checkpoint" }), 5);
+    assert.equal(await a.propose("add", 2, { id: "in-log" }), 7);
+    assert.equal(await a.propose("store", { length: 2, key: "k" }, { id: "with-object" }), undefined);
+    for (const [id, code] of Object.entries({ "error-in-checkpoint": "early", "error-in-log": "late" }))
+      await assert.rejects(a.propose("reject", code, { id }), ({ cause }: ClientError) => {
+        assert.partialDeepStrictEqual(cause, Object.assign(new RangeError("rejected"), { code }));
+        return true;
+      });
+    const state = await a.read((all) => all);
+    const primitives = [undefined, null, true, false, -1.5, Number.NaN, -5n, "\ud800"];
+    const objects = [new Date(3000), Uint8Array.of(7), new Set([1]), new Map([[1, 2]])];
+    assert.deepEqual(state, {
+      count: 7,
+      texts: new Map(Object.entries({ name: "Zürich", k: "xx" })),
+      list: [{ n: 2 }, { n: 6 }, { n: 30 }, { n: 4 }],
+      tags: new Set(["b", "c"]),
+      emptied: new Map(),
+      at: new Date(2000),
+      bytes: Uint8Array.of(1, 9, 3),
+      plain: { kept: 2 },
+      added: { limit: 3 },
+      alias: { n: 2 },
+      values: { first: { n: 2 }, all: [...primitives, ...objects] },
+    });
+    assert.equal(state.alias, state.list[0]);
+    assert.equal(state.alias, state.values.first);
   }));
