@@ -8,8 +8,9 @@ import { scratch, until } from "@quorate/testkit";
 import { type Shell, startCluster } from "../support/command-cluster-fixture.ts";
 import { formerReplica, replicaOf, tally, tenfold, unmigratable } from "../support/troubled-machines.ts";
 
+const initial: { value: unknown; count: number } = { value: null, count: 0 };
 const box = defineMachine({
-  initial: { value: null as unknown, count: 0 },
+  initial,
   commands: {
     set(state, value: unknown) {
       state.value = value;

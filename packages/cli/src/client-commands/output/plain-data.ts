@@ -46,7 +46,10 @@ function* dataPieces(root: unknown, format: DataFormat): Generator<string, void,
   const isJson = format === "json";
   function* piecesOf(value: unknown, depth: number): Pieces {
     const known = ids.get(value);
-    if (known !== undefined) return yield isJson ? `{"$ref":${known}}` : `<same as #${known}>`;
+    if (known !== undefined) {
+      yield isJson ? `{"$ref":${known}}` : `<same as #${known}>`;
+      return;
+    }
     const id = shared.has(value) ? ids.set(value, ids.size + 1).size : null;
     if (id !== null) yield isJson ? `{"$id":${id},"$value":` : `#${id} `;
     if (!isContainer(value)) yield isJson ? leafJson(value) : leafText(value);
