@@ -71,7 +71,7 @@ const effects = {
     state.totals.draws = (state.totals.draws as number) + draw;
   },
   /** Needs the migration. */
-  reverse: ({ closed }) => void closed.reverse(),
+  reverse: ({ closed }) => void closed.splice(0, closed.length, ...closed.toReversed()),
 } satisfies Record<string, (state: State, token: string, draw: number) => void>;
 
 export type Name = keyof typeof effects;
@@ -170,5 +170,5 @@ function* migrate(state: State): Generator<undefined, State, undefined> {
 }
 
 function migrated(state: State): State {
-  return { ...state, shape: state.shape + 1, open: new Map([...state.open].reverse()) };
+  return { ...state, shape: state.shape + 1, open: new Map([...state.open].toReversed()) };
 }
