@@ -54,7 +54,7 @@ const constructRemedies: Readonly<Record<ConstructFact["kind"], string>> = {
 };
 
 /** Only a derived class can add a private field to an existing object, which halves the time of a large read there. */
-const privateFieldFile = "packages/machine/src/view-table.ts";
+const privateFieldFile = "packages/machine/src/object-table.ts";
 
 const bannedComments: readonly { readonly pattern: RegExp; readonly remedy: string }[] = [
   { pattern: /\b(?:TODO|FIXME|XXX|HACK)\b/, remedy: "do it now, or file an issue." },

@@ -9,7 +9,7 @@ import { quorate } from "@quorate/testkit/fixtures/processes";
 const yearMs = 365 * 86_400_000;
 const clock = defineMachine({ initial: {}, commands: { time: (_, __: undefined, { nowMs }) => nowMs } });
 
-test("shared machine: replicas whose clocks are far ahead of the member's cannot propose", {
+test("shared machine: a replica whose clock is far from the member's uses the member's time", {
   timeout: 120_000,
 }, async (context) => {
   const [url = "", peer = ""] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
@@ -24,22 +24,15 @@ test("shared machine: replicas whose clocks are far ahead of the member's cannot
     let aheadMs = yearMs;
     context.mock.method(Date, "now", () => realNow() + aheadMs);
     await using client = await connect({ endpoints: [url], requestTimeoutMs: 30_000 });
-    const refusal = {
-      code: "failed-precondition",
-      outcome: "refused",
-      message: /ahead of the cluster's members/,
-    };
-    const lone = await client.machine("clock", clock);
-    await assert.rejects(lone.propose("time"), refusal);
-    const second = await client.machine("clock", clock);
-    await assert.rejects(second.propose("time"), refusal);
-    await second.close();
-    aheadMs = 0;
-    assert.ok((await lone.propose("time")) <= realNow());
-    aheadMs = yearMs;
-    await assert.rejects(lone.propose("time"), refusal, "just after a jump");
-    aheadMs = 0;
-    assert.ok((await lone.propose("time")) <= realNow());
+    const warn = context.mock.method(process, "emitWarning", () => undefined);
+    const machine = await client.machine("clock", clock);
+    // A time that was far ahead would stay, because nowMs never goes back.
+    for (aheadMs of [yearMs, 0, yearMs, -yearMs, 0]) {
+      const startMs = realNow();
+      const nowMs = await machine.propose("time");
+      assert.ok(nowMs >= startMs - 10_000 && nowMs <= realNow() + 5, `${nowMs - startMs} ms with ${aheadMs}`);
+    }
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /clock is \d+ s ahead of the cluster's members/);
   } finally {
     await server.stop();
   }

@@ -210,6 +210,7 @@ test("seat booking: three processes keep each acknowledged order exactly once", 
     assert.equal((await replica.process.stop("SIGTERM")).code, 0, replica.process.output);
     await Promise.all([load.step(), replica.start(release)]);
   }
+  await quorate(["machine", "activate", "seats"], at(0).dataDir);
   await until(async () => (await readShow(at(0).url, showOf(load.counts.orders) - 1)).at(-1)?.version === 2);
   await load.step();
   const [backup, beforeBackup] = [join(folder, "backup.db"), new Map(load.seats)];

@@ -35,9 +35,9 @@ export type ClientErrorCode =
   | "skipped"
   /** A machine's command threw, and changed nothing. */
   | "command-failed"
-  /** A running replica lacks the command or the version of a machine, or its migration fails. */
+  /** A machine's version is not activated, or cannot be: a running replica lacks it, or its migration fails. */
   | "version-inactive"
-  /** This replica does not serve a machine, because its code or its state does not match the others'. */
+  /** This replica does not serve a machine, because its code or its heap cannot use the stored state. */
   | "machine-stopped"
   /** A coordination primitive cannot reach a majority of the cluster. */
   | "no-quorum"

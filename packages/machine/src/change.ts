@@ -2,7 +2,7 @@
  * The operations of which a command's effect consists, and how each changes an object of the state.
  */
 
-import { setProperty } from "./value-codec.ts";
+import { isPrimitive, setProperty } from "./value-codec.ts";
 
 /** Stored in logs: never renumber. Each kind has a key and a value. */
 export const ChangeKind = {
@@ -22,6 +22,45 @@ export const ChangeKind = {
 } as const;
 
 export type ChangeKind = (typeof ChangeKind)[keyof typeof ChangeKind];
+
+/** One operation of a command, on the object behind a view. */
+export class Change<View = unknown> {
+  /** The journal of the command. */
+  readonly owner: object;
+  /** The position in that journal. */
+  readonly position: number;
+  readonly view: View;
+  readonly kind: ChangeKind;
+  readonly key: unknown;
+  value: unknown;
+  /** The view of the value, if that was in the state before. */
+  stored: View | null = null;
+  isInsertion = false;
+  /** Whether the same command has replaced or removed the value. */
+  isDead = false;
+  /** For an overlay: where the key is among those that were inserted; -1 for a key in the container's own order. */
+  tailAt = -1;
+
+  constructor(
+    owner: { readonly changes: readonly unknown[] },
+    view: View,
+    kind: ChangeKind,
+    key: unknown,
+    value?: unknown,
+  ) {
+    this.owner = owner;
+    this.position = owner.changes.length;
+    this.view = view;
+    this.kind = kind;
+    this.key = key;
+    this.value = value;
+  }
+
+  /** Whether the value is neither a primitive nor from the state. */
+  get addsObject(): boolean {
+    return this.stored === null && !isPrimitive(this.value);
+  }
+}
 
 /** Called with an object of the state that is about to change. */
 export type BeforeChange = (value: object) => void;

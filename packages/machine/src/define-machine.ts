@@ -5,20 +5,21 @@
 
 import { definiteError } from "@quorate/foundation/member-error";
 
-/** What a command knows besides the state and its input. It is the same on every member. */
+/** What a command knows besides the state and its input. */
 export type CommandContext = {
   /** The command's position in the log. It is unique and rises, so it can serve as an ID or a fencing token. */
   readonly index: number;
   /**
-   * The proposer's time, in milliseconds since 1970, or that of an earlier command if it is later. It never goes back. A proposer whose
-   * clock is more than 30 s ahead of the other replicas' cannot propose.
+   * The proposer's time, in milliseconds since 1970, or that of an earlier command if it is later. It never goes back. If the proposer's
+   * clock is more than 30 s ahead of the members', `cluster.machine` uses theirs, and `startMember` rejects the command.
    */
   readonly nowMs: number;
 };
 
 /**
- * Commands by name. A command changes the state in place and returns its result. It must be synchronous and deterministic: take the
- * time from its context, and pass random numbers in its input. If it throws, its changes are undone.
+ * Commands by name. A command is synchronous, changes the state in place and returns its result. If it throws, its changes are discarded.
+ * It may run several times, so it must change nothing else. With `startMember`, every member runs it, so it must also be deterministic:
+ * take the time from its context, and pass random numbers in its input.
  */
 export type MachineCommands<State> = {
   readonly [name: string]: (state: State, input: never, context: CommandContext) => unknown;
@@ -66,14 +67,15 @@ export type MachineVersion = {
 export type Machine<State, Commands> = MachineVersion & {
   readonly commands: Commands;
   /**
-   * Returns the next version. The cluster switches to it through the log once every member has it, and `migrate` converts the state at
-   * that log position. `commands` is the complete new set; write `...previous.commands` to keep the former ones.
+   * Returns the next version, whose `migrate` converts the state. `commands` is the complete new set; write `...previous.commands` to keep
+   * the former ones. With `cluster.machine`, `migrate` runs on request, by `activate()` or `quorate machine activate`. Members of
+   * `startMember` switch by themselves once all have the version.
    *
    * A `migrate` function blocks the member until it returns. For a large state, write a generator that yields after each record and
    * returns the new state; the member can do other work at every 128th `yield`. A function suits up to about 50,000 records. Either
    * form gets its own copy of the state, which it may change and return.
    *
-   * Before the switch, each member tries `migrate` while commands wait. If a member fails meanwhile, commands resume after about
+   * With `startMember`, each member first tries `migrate` while commands wait. If a member fails meanwhile, commands resume after about
    * 2.5 s. A failed trial is repeated every 5 s; `waitForVersion` reports the reason, and `read` throws what `migrate` throws. If
    * `migrate` passes the trial but throws at the switch, the member stops at that entry: restart it with the code that passed.
    * @throws MemberError `invalid`
@@ -93,7 +95,7 @@ export type MachineSpec<State, Commands> = {
    * deploy can add or remove a name, but not change it. Without one, they reject only a machine whose `initial` shares no property.
    */
   readonly name?: string;
-  /** The state of a new cluster, at most 64 KiB when encoded. It is copied, and ignored once the cluster has applied a command. */
+  /** The state of a new cluster, at most 64 KiB when encoded. It is copied. `cluster.machine` adds its new fields to a stored state; `startMember` ignores it after the first command. */
   readonly initial: State;
   readonly commands: Commands;
   /**

@@ -1,10 +1,10 @@
 /**
  * Estimates the memory that values of a state take on V8's heap, with what a checkpoint and a query need for each object.
- * `tests/limits/shared-state.test.ts` compares the estimates with the heap.
+ * `tests/limits/full-data.test.ts` fills a small heap with several shapes.
  */
 
 /** An object's place in the tables of an encoder or a decoder, and its fields for `object-table.ts`. */
-const tableBytes = 64;
+const tableBytes = 40;
 /** V8 keeps a plain object with more properties as a hash table, with its own keys. */
 const sharedKeysMax = 16;
 

@@ -1,39 +1,23 @@
 /**
  * A container of the state as commands have changed it. The container itself stays as it is, because JavaScript can put a deleted key
- * back in its place only by rebuilding the container. Each change of an overlay returns the function that undoes it, at the same cost.
+ * back in its place only by rebuilding the container. A *cell* is the change that has set a value. Each change of an overlay returns the function that undoes it, at the same cost.
  */
 
-import { absent, entryOf, insertElements, isCollection } from "./change.ts";
+import { absent, Change, entryOf, insertElements, isCollection } from "./change.ts";
 import type { Contents } from "./value-codec.ts";
-
-/** A value that a command has put into a container. */
-export class Cell {
-  value: unknown;
-  /** The transaction that has put it, until that ends. */
-  owner: object | null;
-  /** Whether that transaction has replaced or removed it. */
-  isDead = false;
-  /** Where its key is among those that were inserted; -1 for a key in the container's own order. */
-  tailAt = -1;
-
-  constructor(value: unknown, owner: object | null) {
-    this.value = value;
-    this.owner = owner;
-  }
-}
 
 export type Undo = () => void;
 
 /** The value of what an overlay's `get` returns. */
 export function valueOf(entry: unknown): unknown {
-  return entry instanceof Cell ? entry.value : entry;
+  return entry instanceof Change ? entry.value : entry;
 }
 
 /** A map, a set or a plain object. Its keys are those of the container that are not hidden, followed by a tail of insertions. */
 export class KeyedOverlay {
   private readonly base: object;
   /** Null hides a key. */
-  private cells = new Map<unknown, Cell | null>();
+  private cells = new Map<unknown, Change | null>();
   private isCleared = false;
   private addedCount = 0;
   private tail: unknown[] | null = null;
@@ -56,7 +40,7 @@ export class KeyedOverlay {
     return this.cells.size > 0 || this.isCleared;
   }
 
-  /** A value of the container, a {@link Cell}, or `absent`. */
+  /** A value of the container, a {@link Change}, or `absent`. */
   get(key: unknown): unknown {
     const cell = this.cells.get(key);
     if (cell !== undefined) return cell ?? absent;
@@ -64,10 +48,10 @@ export class KeyedOverlay {
   }
 
   /** `before` is what `get` returns for the key. */
-  set(key: unknown, cell: Cell, before: unknown): Undo {
+  set(key: unknown, cell: Change, before: unknown): Undo {
     // A map stores -0 as 0.
     if (before === absent) cell.tailAt = (this.tail ??= []).push(key === 0 ? 0 : key) - 1;
-    else if (before instanceof Cell) cell.tailAt = before.tailAt;
+    else if (before instanceof Change) cell.tailAt = before.tailAt;
     return this.replace(key, cell, before === absent ? 1 : 0);
   }
 
@@ -77,7 +61,7 @@ export class KeyedOverlay {
   }
 
   /** Empties a map or a set. `onCell` gets each cell that it has had. */
-  clear(onCell: (cell: Cell) => void): Undo {
+  clear(onCell: (cell: Change) => void): Undo {
     const { cells, isCleared, addedCount } = this;
     for (const cell of cells.values()) if (cell !== null) onCell(cell);
     this.addedCount -= this.size;
@@ -124,7 +108,7 @@ export class KeyedOverlay {
       : { keys, values: keys.map((key) => valueOf(this.get(key))) };
   }
 
-  private replace(key: unknown, cell: Cell | null, added: number): Undo {
+  private replace(key: unknown, cell: Change | null, added: number): Undo {
     const former = this.cells.get(key);
     this.cells.set(key, cell);
     this.addedCount += added;
@@ -159,7 +143,7 @@ export class ArrayOverlay {
     return this.keptLength + this.rest.findIndex((_, at) => !(at in this.rest));
   }
 
-  /** A value of the array, a {@link Cell}, or `absent`. */
+  /** A value of the array, a {@link Change}, or `absent`. */
   get(index: number): unknown {
     if (index < this.keptLength) return this.cells.get(index) ?? this.base[index];
     const at = index - this.keptLength;

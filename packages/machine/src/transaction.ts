@@ -6,7 +6,7 @@
  * state to anything outside it.
  */
 
-import { type BeforeChange, ChangeKind, performChange } from "./change.ts";
+import { type BeforeChange, Change, ChangeKind, performChange } from "./change.ts";
 import { insideCommand } from "./command-scope.ts";
 import type { Changes } from "./growth.ts";
 import { ArrayOverlay, type KeyedOverlay } from "./overlay.ts";
@@ -21,7 +21,7 @@ import {
   type NamedValue,
   UnsupportedValueError,
 } from "./value-codec.ts";
-import { Change, type Draft, Journal, type View } from "./view.ts";
+import { type Draft, Journal, type View } from "./view.ts";
 
 /** Runs a command, changes the state, and returns a copy of the result. If the command or `check` throws, the state is unchanged. */
 export function runCommand<Result>(
@@ -119,7 +119,7 @@ export class Transaction {
   }
 
   /** Returns the changes that count, in order. The values that they add are not checked yet. @throws UnsupportedValueError */
-  finish(): readonly Change[] {
+  finish(): readonly Change<View>[] {
     for (const overlay of this.journal.holed ?? [])
       if (overlay.holes > 0)
         throw new UnsupportedValueError(`the state at …[${overlay.firstHole}]`, "a hole in an array");
@@ -155,7 +155,7 @@ export class Transaction {
     const { leaves } = this.draft;
     const target = view.target as Leaf;
     const before = leaves.get(target) ?? target;
-    let change: Change;
+    let change: Change<View>;
     if (copy instanceof Uint8Array) {
       const bytes = before as Uint8Array;
       if (copy.length !== bytes.length) throw new TypeError("the buffer of bytes in the state was detached");

@@ -3,9 +3,9 @@
  * change in a journal.
  */
 
-import { absent, ChangeKind, entryOf, isCollection } from "./change.ts";
+import { absent, Change, ChangeKind, entryOf, isCollection } from "./change.ts";
 import { ObjectTable } from "./object-table.ts";
-import { ArrayOverlay, Cell, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
+import { ArrayOverlay, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
 import {
   copyLeaf,
   describeKey,
@@ -23,31 +23,6 @@ export type Draft = {
   readonly leaves: Map<object, Leaf>;
 };
 
-/** One operation of a command. If it sets a value, it is also that value's cell. */
-export class Change extends Cell {
-  readonly view: View;
-  readonly kind: ChangeKind;
-  readonly key: unknown;
-  /** The position in the journal. */
-  readonly position: number;
-  /** The view of the value, if that was in the state before. */
-  stored: View | null = null;
-  isInsertion = false;
-
-  constructor(journal: Journal, view: View, kind: ChangeKind, key: unknown, value?: unknown) {
-    super(value, journal);
-    this.view = view;
-    this.kind = kind;
-    this.key = key;
-    this.position = journal.changes.length;
-  }
-
-  /** Whether the value is neither a primitive nor from the state. */
-  get addsObject(): boolean {
-    return this.stored === null && !isPrimitive(this.value);
-  }
-}
-
 /** The view whose proxy was last asked whether it is extensible. That saves a table of all proxies. */
 let probed: View | null = null;
 
@@ -58,7 +33,7 @@ export class Journal {
   readonly draft: Draft;
   /** A query inside another transaction must leave that one's fields alone. */
   readonly views = new ObjectTable<View>(openJournals++ === 0 ? "view" : null);
-  readonly changes: Change[] = [];
+  readonly changes: Change<View>[] = [];
   readonly undoSteps: Undo[] = [];
   /** The keys and values that have entered and left the state. */
   readonly growth: { readonly inserted: unknown[]; readonly removed: unknown[] } | null;
@@ -97,14 +72,14 @@ export class Journal {
     return view?.handle === value && view.journal === this ? view : this.leaves?.get(value as Leaf);
   }
 
-  record(change: Change, undo: Undo): void {
+  record(change: Change<View>, undo: Undo): void {
     this.changes.push(change);
     this.undoSteps.push(undo);
   }
 
   /** Notes an entry that has left its container. */
   readonly retire = (entry: unknown): void => {
-    if (entry instanceof Cell && entry.owner === this) entry.isDead = true;
+    if (entry instanceof Change && entry.owner === this) entry.isDead = true;
     this.growth?.removed.push(valueOf(entry));
   };
 
@@ -290,15 +265,16 @@ export class View implements ProxyHandler<object> {
     const stored = journal.viewBehind(given) ?? null;
     const value = stored?.target ?? given;
     const before = this.entry(key);
-    if (Object.is(valueOf(before), value) && before !== absent) return;
     journal.growth?.inserted.push(value);
+    if (Object.is(valueOf(before), value) && before !== absent)
+      return void journal.growth?.removed.push(value);
     if (before instanceof Change && before.owner === journal && isPrimitive(value)) {
       // A loop that counts makes one change.
       journal.growth?.removed.push(before.value);
       [before.value, before.stored] = [value, null];
       return;
     }
-    const change = new Change(journal, this, ChangeKind.set, key, value);
+    const change = new Change<View>(journal, this, ChangeKind.set, key, value);
     change.stored = stored;
     change.isInsertion = before === absent;
     if (before !== absent) journal.retire(before);

@@ -14,6 +14,7 @@ import {
   MachineRunner,
   messageOf,
 } from "@quorate/machine";
+import { ClientError } from "../../client-error.ts";
 import { op } from "../../keys/operation.ts";
 import { compare } from "../../keys/txn.ts";
 import type { ChangeReplica } from "./change-replica.ts";
@@ -144,6 +145,15 @@ export class HeadWriter {
     const [tip, nowMs] = [entryName(state === null ? 0 : state.position + 1, id, 0), state?.nowMs ?? 0];
     const rest = await this.writeWhileUnchanged(state, 0, reader, limits);
     if (rest === null) return false;
+    if (state !== null && !this.context.canLoad(rest.checkpoint.heapBytes + state.ledger.heapBytes))
+      throw new ClientError(
+        "too-large",
+        `the new state of ${keys.subject} would not fit the client's memory budget`,
+        {
+          remedy:
+            "remove data, or raise Node's --max-old-space-size on all replicas; then run quorate machine activate",
+        },
+      );
     const checkpoint = {
       ...rest.checkpoint,
       tip,

@@ -165,20 +165,11 @@ export class LogFollower {
         [this.watch, this.isFollowing, this.error, failures] = [watch, true, null, 0];
         this.loads++;
         context.notify();
-        for await (const { events } of watch) {
-          for (const [at, { keyValue }] of events.entries()) {
-            if (at > 0 && keys.isIterationLong) await keys.nextIteration();
-            if (watch.session === this.session && !serving.aborted) await this.take(keyValue);
-          }
-          if (watch.session !== this.session) break;
-          context.notify();
-        }
+        await this.takeEvents(watch);
       } catch (cause) {
         const error = toClientError(cause);
-        // A read for an event may have reached a restored store.
-        const isCertain = watch?.session === this.session;
-        if (error.code === "machine-stopped" && isCertain) context.stop(error);
-        else if (!["compacted", "cluster-changed", "future-revision", "machine-stopped"].includes(error.code))
+        if (error.code === "machine-stopped") this.stopUnlessBroken(watch, error);
+        else if (!["compacted", "cluster-changed", "future-revision"].includes(error.code))
           this.error = error;
         failures++;
       }
@@ -186,6 +177,25 @@ export class LogFollower {
       this.restart();
       if (failures > 0) await pause(clock, retryDelayMs(failures, random), serving);
     }
+  }
+
+  /** Unlike a loop over the watch, an error leaves it open. */
+  private async takeEvents(watch: Watch): Promise<void> {
+    const { context } = this;
+    const batches = watch[Symbol.asyncIterator]();
+    for (let next = await batches.next(); next.done !== true; next = await batches.next()) {
+      for (const [at, { keyValue }] of next.value.events.entries()) {
+        if (at > 0 && context.keys.isIterationLong) await context.keys.nextIteration();
+        if (watch.session === this.session && !context.serving.aborted) await this.take(keyValue);
+      }
+      if (watch.session !== this.session) return;
+      context.notify();
+    }
+  }
+
+  /** Once the watch has broken, a read may have reached a restored store, whose keys only seem damaged. */
+  private stopUnlessBroken(watch: Watch | null, error: ClientError): void {
+    if (watch?.session === this.session) this.context.stop(error);
   }
 
   private async take(stored: KeyValue): Promise<void> {

@@ -121,17 +121,21 @@ export class MachineContext {
     return { roomBytes: roomBytes - marginShare * limitBytes, spareBytes: 2 * marginShare * limitBytes };
   }
 
-  /** Sets what the state and the IDs take of the memory budget. Throws ClientError `machine-stopped`. */
+  /** Whether the state and the IDs may take so much of the memory budget. */
+  canLoad(bytes: number): boolean {
+    const grownBytes = bytes - this.stateHeapBytes;
+    return grownBytes <= 0 || this.coordinator.dataBudget.hasOverdraft(grownBytes, overdraftShare);
+  }
+
+  /** Sets what they take. Throws ClientError `machine-stopped`. */
   chargeState(bytes: number): void {
     if (this.serving.aborted) return;
-    const { dataBudget } = this.coordinator;
-    const grownBytes = bytes - this.stateHeapBytes;
-    if (grownBytes > 0 && !dataBudget.hasOverdraft(grownBytes, overdraftShare))
+    if (!this.canLoad(bytes))
       throw this.keys.stoppedError(
         "its state does not fit the client's memory budget",
         "raise Node's --max-old-space-size",
       );
-    dataBudget.add(grownBytes);
+    this.coordinator.dataBudget.add(bytes - this.stateHeapBytes);
     this.stateHeapBytes = bytes;
   }
 

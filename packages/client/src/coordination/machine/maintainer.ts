@@ -31,6 +31,8 @@ export class Maintainer {
   /** The state whose head has this code's version, or has had it. Code that disagrees must not make two replicas write for ever. */
   private versioned: LocalState | null = null;
   private failures = 0;
+  /** Commands wait during each attempt, so one that has found the heap too small is repeated only on request. */
+  private mayConvert = true;
 
   constructor(deps: ActivationDeps) {
     this.deps = deps;
@@ -112,8 +114,8 @@ export class Maintainer {
     const { context, replicas, proposer, headWriter } = this.deps;
     if (replicas.lease === null) return null;
     if (state instanceof InputReplica)
-      return context.coordinator.memberReleases === "current" && !replicas.hasFormer
-        ? () => this.exclusively(() => this.activation.convert(state))
+      return context.coordinator.memberReleases === "current" && !replicas.hasFormer && this.mayConvert
+        ? () => this.convert(state)
         : null;
     if (state instanceof ChangeReplica && state.misfit === null && this.versioned !== state) {
       const { version, head } = state;
@@ -126,6 +128,17 @@ export class Maintainer {
       this.versioned = state;
     }
     return state.isEntryDue && !state.isLogFull ? () => proposer.proposeNothing().then(() => true) : null;
+  }
+
+  private async convert(state: InputReplica): Promise<boolean> {
+    try {
+      return await this.exclusively(() => this.activation.convert(state));
+    } catch (error) {
+      if (toClientError(error).code !== "too-large") throw error;
+      this.mayConvert = false;
+      this.deps.context.report(error);
+      return true;
+    }
   }
 
   /** Runs a write of the head if it is still needed when no other replica is storing a checkpoint. */
