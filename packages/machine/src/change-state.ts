@@ -8,6 +8,7 @@ import type { DecodedEntry } from "./change-entry.ts";
 import { applyChanges } from "./change-record.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import type { MachineVersion } from "./define-machine.ts";
+import { type Field, fillFields } from "./initial-fields.ts";
 import { frameLedger, StateDecoder, type StateEncoder } from "./machine-format.ts";
 import { type Migration, stepSizeMax, stepSizes } from "./migration.ts";
 import { StateReaders } from "./state-readers.ts";
@@ -72,9 +73,11 @@ export class ChangeState {
     ledger.recordBatch(entry.proposer, entry.serial, new Uint8Array(entry.outcomes));
   }
 
-  /** The migration of the present state, which has the shape of a version. See `StateReaders.migrationOf`. */
-  migrationTo(shape: number, machine: MachineVersion): Migration {
-    return this.readers.migrationOf({ version: shape, value: this.value }, 0, machine);
+  /** The migration of the present state, which has the shape of a version, with fields that the log lacks. See `StateReaders.migrationOf`. */
+  migrationTo(shape: number, machine: MachineVersion, newFields: readonly Field[]): Migration {
+    return this.readers.migrationOf({ version: shape, value: this.value }, 0, machine, (copy) =>
+      fillFields(copy, newFields),
+    );
   }
 
   checkpoint(): CheckpointReader {

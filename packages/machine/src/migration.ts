@@ -26,6 +26,7 @@ export function stepSizes(first: number): () => number {
 }
 
 type Migrate = (state: never) => unknown;
+export type Prepare = (state: object) => void;
 
 /** The functions that convert a state of a version to that of `machine`, in order. */
 export function migrationsOf(from: number, machine: MachineVersion): readonly Migrate[] {
@@ -52,12 +53,19 @@ export class Migration {
   private migrated: Migrated | null = null;
   private failure: { readonly error: unknown } | null = null;
 
-  constructor(state: VersionedState, changeCount: number, machine: MachineVersion, firstStepSize: number) {
+  /** `prepare` changes the copy before the first `migrate` gets it. */
+  constructor(
+    state: VersionedState,
+    changeCount: number,
+    machine: MachineVersion,
+    firstStepSize: number,
+    prepare?: Prepare,
+  ) {
     const renumbered = { version: Math.max(state.version, machine.version), value: state.value };
     this.source = new StateEncoder(renumbered, "the state");
     this.changeCount = changeCount;
     this.nextSize = stepSizes(firstStepSize);
-    this.steps = this.run(renumbered, migrationsOf(state.version, machine));
+    this.steps = this.run(renumbered, migrationsOf(state.version, machine), prepare);
   }
 
   get isDone(): boolean {
@@ -89,9 +97,10 @@ export class Migration {
     }
   }
 
-  private *run(state: VersionedState, migrations: readonly Migrate[]): Steps<Migrated> {
+  private *run(state: VersionedState, migrations: readonly Migrate[], prepare?: Prepare): Steps<Migrated> {
     if (migrations.length === 0) return { state, ...(yield* this.pipe(this.source, null)) };
     let copy = yield* this.copy(this.source);
+    prepare?.(copy.state.value);
     for (const migrate of migrations) {
       const value = yield* this.call(migrate, copy.state.value);
       copy = yield* this.copy(new StateEncoder({ version: state.version, value }, "the migrated state"));

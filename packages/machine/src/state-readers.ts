@@ -4,7 +4,7 @@
 
 import type { MachineVersion } from "./define-machine.ts";
 import { StateEncoder, type VersionedState } from "./machine-format.ts";
-import { Migration } from "./migration.ts";
+import { Migration, type Prepare } from "./migration.ts";
 
 /** See the top of this file. */
 export class StateReaders {
@@ -20,10 +20,15 @@ export class StateReaders {
   }
 
   /** The migration of the present state. The caller must run it to its end, and must not change its result. */
-  migrationOf(state: VersionedState, changeCount: number, machine: MachineVersion): Migration {
+  migrationOf(
+    state: VersionedState,
+    changeCount: number,
+    machine: MachineVersion,
+    prepare?: Prepare,
+  ): Migration {
     let migration = this.migrations.get(machine.version);
     if (migration === undefined || migration.hasFailed) {
-      migration = new Migration(state, changeCount, machine, this.firstStepSize);
+      migration = new Migration(state, changeCount, machine, this.firstStepSize, prepare);
       this.migrations.set(machine.version, migration);
       this.track(migration.source);
     }

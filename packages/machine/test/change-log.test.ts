@@ -400,6 +400,11 @@ test("new fields are filled before the first command, except where the state has
     queryWithFields(state.value, newFields, (all) => all),
     expected,
   );
+  const next = defineMachine({ initial, commands: {} }).upgrade({
+    migrate: (all) => ({ all }),
+    commands: {},
+  });
+  assert.deepEqual(state.migrationTo(1, next, newFields).finish().state.value, { all: expected });
   state.apply(record(state, [({ refunds }: { refunds: number[] }) => refunds.push(1)], { newFields }).entry);
   assert.deepEqual([state.value, initial.refunds], [{ ...expected, refunds: [1] }, []]);
   assert.deepEqual(

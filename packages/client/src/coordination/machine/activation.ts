@@ -41,7 +41,7 @@ export class Activation {
 
   /** Resolves when the machine has the present format, and this code's version is active. */
   async activate(signal?: AbortSignal): Promise<void> {
-    const { context, follower, replicas, proposer } = this.deps;
+    const { context, follower, replicas } = this.deps;
     const { caller, clock, random } = context.coordinator;
     for (let failures = 0; ;) {
       signal?.throwIfAborted();
@@ -61,14 +61,11 @@ export class Activation {
           obstacle,
           "try again when the deploy is complete; a replica that has crashed counts for about 10 s",
         );
-      // `migrate` may expect them.
-      if (state instanceof ChangeReplica && state.hasNewFields) await proposer.proposeNothing();
-      else if (
-        !(await (state instanceof ChangeReplica
+      const writing =
+        state instanceof ChangeReplica
           ? this.migrate(state, signal)
-          : this.convert(state as InputReplica, signal)))
-      )
-        await pause(clock, retryDelayMs(++failures, random), context.serving);
+          : this.convert(state as InputReplica, signal);
+      if (!(await writing)) await pause(clock, retryDelayMs(++failures, random), context.serving);
     }
   }
 

@@ -104,7 +104,7 @@ export class ChangeReplica implements LocalState {
     this.age = { ms: log.state.ledger.nowMs, atMs: coordinator.clock.now() };
     this.migrations = new MigrationQueue(
       { isRunning: () => !serving.aborted, nextIteration: () => keys.nextIteration() },
-      { migrationTo: (machine) => log.state.migrationTo(head.shape, machine) },
+      { migrationTo: (machine) => log.state.migrationTo(head.shape, machine, this.newFields) },
       coordinator.clock,
     );
   }
@@ -140,13 +140,10 @@ export class ChangeReplica implements LocalState {
     return Math.max(0, this.head.checkpoint.heapBytes + this.sinceCheckpoint("heapBytes"));
   }
 
-  get hasNewFields(): boolean {
-    return this.newFields.length > 0;
-  }
-
   get isEntryDue(): boolean {
     return (
-      this.misfit === null && (this.hasNewFields || this.ledger.hasExpiredIds(this.ageMs() - idleExpiryMs))
+      this.misfit === null &&
+      (this.newFields.length > 0 || this.ledger.hasExpiredIds(this.ageMs() - idleExpiryMs))
     );
   }
 
