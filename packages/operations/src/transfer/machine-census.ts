@@ -23,7 +23,7 @@ export type FoundMachine = {
 type Seen = { head?: ExportRecord; tip?: ExportRecord; hasChunk?: true; hasEpochs?: true };
 
 const folder = Buffer.from("/machine/");
-const machineKey = /^(.*\/machine\/[^/]+\/)(head$|tip$|(?:changes|checkpoint|log|running|turn)\/.*)/s;
+const machineKey = /^(.*\/machine\/[^/]+\/)(head$|pass$|tip$|(?:changes|checkpoint|log|running|turn)\/.*)/s;
 /** Only format 1 has a folder for each epoch of its log, and checkpoints after epoch 0. */
 const epochKey = /^(?:log\/\d{10}\/|checkpoint\/(?!0{10})\d{10}-)/;
 

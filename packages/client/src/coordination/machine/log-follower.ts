@@ -39,6 +39,8 @@ export class LogFollower {
   isStarted = false;
   /** False while the state is loaded or checked. */
   isFollowing = false;
+  /** How often the watch has reported that a writer has given up its turn. */
+  passes = 0;
   private readonly context: MachineContext;
   private readonly deps: FollowerDeps;
   /** The state has everything up to this revision. */
@@ -146,7 +148,7 @@ export class LogFollower {
   private async follow(): Promise<void> {
     const { context } = this;
     const { clock, random, watches } = context.coordinator;
-    const { prefix, serving, keys } = context;
+    const { prefix, serving } = context;
     for (let failures = 0; !serving.aborted;) {
       let watch: Watch | null = null;
       try {
@@ -202,6 +204,7 @@ export class LogFollower {
     const { state, context } = this;
     if (stored.modRevision <= this.revision || state === null) return;
     const key = stored.keyText().slice(context.prefix.length);
+    if (key === machineKeys.pass) this.passes++;
     this.isTaking = true;
     try {
       if (key.startsWith(machineKeys.log)) await state.take(stored, this.deps.onEntry);

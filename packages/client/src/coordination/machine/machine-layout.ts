@@ -7,6 +7,7 @@
  * | `checkpoint/ID/N` | a chunk of the state after some entry |
  * | `head` | a {@link MachineHead} as JSON |
  * | `log/ENTRY` | an entry of `change-entry.ts`, or a zero byte and the number of its parts |
+ * | `pass` | empty: it is written when a writer gives up its turn |
  * | `running/peer/ID` | leased: a {@link ReplicaRecord} as JSON |
  * | `running/request` | leased: an {@link ActivationRequest} as JSON |
  * | `tip` | the latest `ENTRY` |
@@ -34,6 +35,7 @@ export const machineKeys = {
   checkpoints: "checkpoint/",
   head: "head",
   log: "log/",
+  pass: "pass",
   running: "running/",
   pause: "running/pause",
   replicas: "running/peer/",

@@ -58,6 +58,8 @@ export class Proposer {
   private readonly sent = new Map<number, SentEntry>();
   private serial = 0;
   private isWorking = false;
+  /** Whether commands have been waiting ever since its latest entry. */
+  private isBusy = false;
   /** What the commands wait for, if not for the store. */
   private obstacle: ClientError | null = null;
 
@@ -171,7 +173,7 @@ export class Proposer {
       }
       if (this.isIdle) await this.turn.leave();
     }
-    this.isWorking = false;
+    this.isWorking = this.isBusy = false;
     this.obstacle = null;
     this.forgetEnded();
     this.clusterClock.rest();
@@ -199,40 +201,39 @@ export class Proposer {
     const { follower, replicas, turn } = this;
     const { coordinator, prefix } = this.context;
     const startMs = coordinator.clock.now();
-    const serial = ++this.serial;
+    const [serial, position] = [++this.serial, state.position + 1];
     const calls: Call[] = [];
     const attempt = { proposer: replicas.proposer, serial, stampMs, replicas: replicas.serving };
     const prepared = state.prepare(collect(this.calls, calls), attempt);
     if (prepared instanceof ClientError) return this.confirm(prepared, calls);
     calls.length = prepared.count;
     const { thrown, ledgerMs } = prepared;
-    let mayBeWritten = false;
     this.forgetEnded();
     this.sent.set(serial, { calls, thrown, ledgerMs });
     for (const call of calls) call.doubts++;
+    let isInDoubt = false;
+    const withdraw = (): void => {
+      if (!isInDoubt && this.sent.delete(serial)) for (const call of calls) call.doubts--;
+    };
+    let revision: number | null;
     try {
       const write = await prepared.write;
       turn.workMs = coordinator.clock.now() - startMs;
-      if (write === null) return await turn.join();
-      const revision = await turn.commit(write, () => void (mayBeWritten = true));
-      if (revision === null) return;
-      mayBeWritten = true;
-      coordinator.history.noteWrite(prefix, revision);
-      if (!(await follower.reach(revision)) || this.sent.has(serial)) await follower.sync();
+      revision = write && (await turn.commit(write, position, this.isBusy, () => void (isInDoubt = true)));
     } catch (cause) {
       const error = toClientError(cause);
-      mayBeWritten ||= error.outcome === "unknown";
-      if (!mayBeWritten) this.withdraw(serial, calls);
+      isInDoubt ||= error.outcome === "unknown";
+      withdraw();
       if (mayPass(error)) throw error;
-      this.fail(calls, error);
-    } finally {
-      if (!mayBeWritten) this.withdraw(serial, calls);
+      return this.fail(calls, error);
     }
-  }
-
-  /** Forgets an attempt that can never enter the log. */
-  private withdraw(serial: number, calls: readonly Call[]): void {
-    if (this.sent.delete(serial)) for (const call of calls) call.doubts--;
+    if (revision === null) {
+      withdraw();
+      return turn.join();
+    }
+    this.isBusy = true;
+    coordinator.history.noteWrite(prefix, revision);
+    if (!(await follower.reach(revision)) || this.sent.has(serial)) await follower.sync();
   }
 
   /** Fails calls without an entry, once the reason is known to be no older than they are. */

@@ -1,11 +1,11 @@
 /**
  * One writer's place among those that wait for the log. A writer whose entry is rejected takes a turn, and nobody writes while an older
- * turn exists. So each gets its share, and its commands rarely run twice.
+ * turn exists. So each gets its share, and its commands rarely run twice. A busy writer takes its next turn together with its entry.
  *
- * Turns serve only fairness. Deleting one is always safe, so they have no lease, and a writer deletes the first one if it is not used.
+ * A writer counts the entries of those ahead of it, so it needs no watch of the turns. Turns serve only fairness. Deleting one is always
+ * safe, so they have no lease, and a writer deletes the first one if it is not used.
  */
 
-import type { Compare } from "@quorate/etcd-api";
 import type { InnerOptions } from "../../calls/caller.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { type Operation, op } from "../../keys/operation.ts";
@@ -21,12 +21,7 @@ import type { PendingWrite } from "./stored-chunks.ts";
 const patienceMsMin = 250;
 const patienceMsMax = 600_000;
 
-type Queue = readonly [
-  KeyValue | null,
-  KeyValue | null,
-  { readonly keyValues: readonly KeyValue[] },
-  ...unknown[],
-];
+type Turns = { readonly keyValues: readonly KeyValue[] };
 
 /** See the top of this file. Its calls throw ClientError, and must not overlap. */
 export class Turn {
@@ -35,15 +30,18 @@ export class Turn {
   private readonly context: MachineContext;
   private readonly follower: LogFollower;
   private readonly replicas: RunningReplicas;
-  private readonly turns: string;
-  private readonly key: string;
-  /** Of this writer's key; 0 if it is not known to have one. */
+  private readonly all: { readonly prefix: string };
+  /** The key of this turn, and that of the next: a transaction cannot delete a key and create it again. */
+  private keys: readonly [string, string];
+  /** Of this turn's key; 0 if it is not known to exist. */
   private createRevision = 0;
   private mayHaveKey = false;
   /** The oldest turn ahead of this one, and since when that has been first. */
-  private first: (TurnRecord & { readonly stored: KeyValue; readonly sinceMs: number }) | null = null;
+  private first: { readonly stored: KeyValue; readonly sinceMs: number } | null = null;
   /** The log's position once each writer ahead has written. */
   private duePosition = 0;
+  /** The follower's count of passes when the turns were last read. */
+  private passes = 0;
   /** When other writers were last known to wait. */
   private contendedAtMs = Number.NEGATIVE_INFINITY;
   private writeMs = 0;
@@ -54,142 +52,145 @@ export class Turn {
     this.context = context;
     this.follower = follower;
     this.replicas = replicas;
-    this.turns = context.prefix + machineKeys.turns;
-    this.key = this.turns + context.keys.uniqueName();
+    this.all = { prefix: context.prefix + machineKeys.turns };
+    const name = this.all.prefix + context.keys.uniqueName();
+    this.keys = [`${name}-a`, `${name}-b`];
   }
 
   /** Whether a write is likely to succeed now. */
   get isDue(): boolean {
     if (this.createRevision === 0)
-      return this.context.coordinator.clock.now() - this.contendedAtMs > patienceMsMin;
+      return this.context.coordinator.clock.now() - this.contendedAtMs > this.neededMs;
     return this.first === null || (this.follower.state?.position ?? 0) >= this.duePosition;
   }
 
   /** Takes a turn, or waits a while for it. */
   async wait(): Promise<void> {
     if (this.createRevision === 0) return this.join();
-    if (!(await this.context.until(() => this.isDue, patienceMsMin))) await this.poll();
+    await this.context.until(() => this.isDue || this.follower.passes !== this.passes, patienceMsMin);
+    if (!this.isDue) await this.poll();
   }
 
   /** Resolves when no other writer is ahead. */
   async acquire(signal: AbortSignal | undefined): Promise<void> {
     while (this.createRevision === 0 || this.first !== null) {
       signal?.throwIfAborted();
-      const wasDue = this.createRevision > 0 && this.isDue;
-      await (wasDue ? this.poll() : this.wait());
+      await (this.createRevision > 0 && this.isDue ? this.poll() : this.wait());
     }
   }
 
-  async join(): Promise<void> {
-    const check = this.follower.beginCheck();
-    const { results } = await this.send(
-      beginTxn(this.context.coordinator.caller).do(this.put(), ...this.reads()),
-    );
-    await this.note(results.slice(1) as unknown as Queue, check);
+  /** Takes a turn, or keeps the one that it has, and waits for the entries that the state lacks. */
+  join(): Promise<void> {
+    this.mayHaveKey = true;
+    return this.refresh([this.put(this.keys[0])]);
   }
 
-  /** Commits a write if no other writer is ahead, and resolves to its revision. Otherwise it takes a turn, and resolves to null. */
-  async commit({ guards, operations }: PendingWrite, onUnknown: () => void): Promise<number | null> {
-    const { caller, clock } = this.context.coordinator;
-    const all = { prefix: this.turns };
-    const isFirst: Compare =
-      this.createRevision === 0
+  /**
+   * Commits the entry for a position if no other writer is ahead, and resolves to its revision. Otherwise it resolves to null.
+   * `expectsMore` says whether the writer will probably have another entry at once.
+   */
+  async commit(
+    write: PendingWrite,
+    position: number,
+    expectsMore: boolean,
+    onUnknown: () => void,
+  ): Promise<number | null> {
+    const { coordinator, serving } = this.context;
+    const { createRevision, keys, all, mayHaveKey } = this;
+    const { passes } = this.follower;
+    const isFirst =
+      createRevision === 0
         ? compare.createRevision(all).equals(0)
-        : compare.createRevision(all).greaterThan(this.createRevision - 1);
-    const leaving: readonly Operation<unknown>[] =
-      this.createRevision === 0 ? [] : [op.delete(this.key), op.range(all, { countOnly: true })];
-    const check = this.follower.beginCheck();
-    const txn = beginTxn(caller)
-      .if(...guards, isFirst)
-      .do(...leaving, ...operations)
-      .else(this.put(), ...this.reads());
-    const { succeeded, results, revision } = await this.send(txn, onUnknown);
-    if (!succeeded) return this.note(results.slice(1) as unknown as Queue, check).then(() => null);
-    const isContended = leaving.length > 0 && (results[1] as { readonly count: number }).count > 0;
-    this.contendedAtMs = isContended ? clock.now() : Number.NEGATIVE_INFINITY;
-    [this.createRevision, this.mayHaveKey, this.evictions] = [0, false, 0];
+        : compare.createRevision(all).greaterThan(createRevision - 1);
+    // A wait of any length has shown that there are others.
+    const continues = expectsMore && this.contendedAtMs > Number.NEGATIVE_INFINITY;
+    const turnSteps = mayHaveKey
+      ? [op.delete(keys[0]), continues ? this.put(keys[1]) : op.delete(keys[1]), op.range(all)]
+      : [];
+    const startMs = coordinator.clock.now();
+    const options: InnerOptions = { signal: serving, onUnknown };
+    const { succeeded, results, revision } = await beginTxn(coordinator.caller)
+      .if(...write.guards, isFirst)
+      .do(...write.operations, ...turnSteps)
+      .commit(options);
+    // One write that has waited out an election says little about the next.
+    this.writeMs = Math.min(coordinator.clock.now() - startMs, 2 * this.writeMs + patienceMsMin / 4);
+    if (!succeeded) return null;
+    [this.createRevision, this.evictions, this.mayHaveKey] = [0, 0, mayHaveKey && continues];
+    this.note(mayHaveKey ? (results.at(-1) as Turns).keyValues : [], position, passes);
     return revision;
   }
 
-  /** Gives up the turn. Never rejects: others delete a turn that is left. */
+  /** Gives up the turn, and tells those who count on its entry. Never rejects: others delete a turn that is left. */
   async leave(): Promise<void> {
     if (!this.mayHaveKey) return;
     [this.createRevision, this.mayHaveKey] = [0, false];
-    const txn = beginTxn(this.context.coordinator.caller).do(op.delete(this.key));
-    await txn.commit({ timeoutMs: releaseTimeoutMs, repeatable: true }).catch(() => undefined);
+    const { coordinator, prefix } = this.context;
+    const deletions = this.keys.map((key) => op.delete(key));
+    // A machine that was removed gets no key again.
+    await beginTxn(coordinator.caller)
+      .if(compare.exists(prefix + machineKeys.head))
+      .do(...deletions, op.put(prefix + machineKeys.pass, ""))
+      .else(...deletions)
+      .commit({ timeoutMs: releaseTimeoutMs, repeatable: true })
+      .catch(() => undefined);
+  }
+
+  private get neededMs(): number {
+    return Math.max(patienceMsMin, 4 * this.writeMs + 2 * this.workMs);
   }
 
   /** Reads the turns again, and deletes the first one if its time is up. */
-  private async poll(): Promise<void> {
-    const { coordinator, serving } = this.context;
-    const { first } = this;
-    const reads = this.reads();
-    let txn = beginTxn(coordinator.caller)
-      .do(...reads)
-      .else(...reads);
+  private poll(): Promise<void> {
+    const { caller, clock } = this.context.coordinator;
+    if (this.first === null) return this.refresh([]);
+    const { stored, sinceMs } = this.first;
+    const { holder, patienceMs } = readTurn(stored.text());
     // The record of a replica that has died expires sooner than a long patience.
-    const patienceMs = first !== null && this.replicas.isRunning(first.holder) ? first.patienceMs : 0;
-    if (
-      first !== null &&
-      coordinator.clock.now() - first.sinceMs >= Math.max(patienceMsMin, 4 * this.writeMs, patienceMs)
-    ) {
-      const { key, createRevision } = first.stored;
-      txn = beginTxn(coordinator.caller)
-        .if(compare.createRevision(key).equals(createRevision))
-        .do(op.delete(key), ...reads)
-        .else(...reads) as unknown as typeof txn;
-    }
-    const check = this.follower.beginCheck();
-    const { results } = await txn.commit({ signal: serving, repeatable: true });
-    await this.note(results.slice(-reads.length) as unknown as Queue, check);
+    const limitMs = Math.max(
+      patienceMsMin,
+      4 * this.writeMs,
+      this.replicas.isRunning(holder) ? patienceMs : 0,
+    );
+    if (clock.now() - sinceMs < limitMs) return this.refresh([]);
+    const isSame = compare.createRevision(stored.key).equals(stored.createRevision);
+    return this.refresh([beginTxn(caller).if(isSame).do(op.delete(stored.key)).nested()]);
   }
 
-  private async note(
-    [head, tip, { keyValues }]: Queue,
-    check: ReturnType<LogFollower["beginCheck"]>,
-  ): Promise<void> {
-    const nowMs = this.context.coordinator.clock.now();
-    const createRevision = keyValues.find((one) => one.keyText() === this.key)?.createRevision ?? 0;
-    if (this.createRevision > 0 && createRevision !== this.createRevision) this.evictions++;
-    const ahead = keyValues.filter((one) => one.createRevision < createRevision);
-    const [stored] = ahead.sort((one, other) => one.createRevision - other.createRevision);
-    const sinceMs =
-      stored?.createRevision === this.first?.stored.createRevision ? this.first?.sinceMs : undefined;
+  private async refresh(writes: readonly Operation<unknown>[]): Promise<void> {
+    const { coordinator, serving, keys } = this.context;
+    const [check, { passes }] = [this.follower.beginCheck(), this.follower];
+    const { results } = await beginTxn(coordinator.caller)
+      .do(...writes, ...keys.getEnds(), op.range(this.all))
+      .commit({ signal: serving, repeatable: true });
+    const [head, tip, { keyValues }] = results.slice(-3) as [KeyValue | null, KeyValue | null, Turns];
     const parsed = head && readHead(head.text());
-    this.createRevision = createRevision;
-    this.contendedAtMs = nowMs;
-    this.first =
-      stored === undefined ? null : { ...readTurn(stored.text()), stored, sinceMs: sinceMs ?? nowMs };
-    this.duePosition =
-      (parsed === null ? 0 : positionAt(parsed, tip && { value: tip.text(), version: tip.version })) +
-      ahead.length;
+    const position =
+      parsed === null ? 0 : positionAt(parsed, tip && { value: tip.text(), version: tip.version });
+    this.note(keyValues, position, passes);
+    // The entry may have lost to a writer without a turn.
+    this.contendedAtMs = coordinator.clock.now();
     await check({ head, tip });
   }
 
-  private reads(): readonly Operation<unknown>[] {
-    return [...this.context.keys.getEnds(), op.range({ prefix: this.turns })];
+  /** Takes in the turns that the store has had while its log was at a position. */
+  private note(turns: readonly KeyValue[], position: number, passes: number): void {
+    const nowMs = this.context.coordinator.clock.now();
+    const sorted = turns.toSorted((one, other) => one.createRevision - other.createRevision);
+    const at = sorted.findIndex((one) => this.keys.includes(one.keyText()));
+    const [own, stored] = [sorted[at], at > 0 ? sorted[0] : undefined];
+    if (this.createRevision > 0 && own?.createRevision !== this.createRevision) this.evictions++;
+    if (own?.keyText() === this.keys[1]) this.keys = [this.keys[1], this.keys[0]];
+    this.createRevision = own?.createRevision ?? 0;
+    this.contendedAtMs = sorted.length > (own === undefined ? 0 : 1) ? nowMs : Number.NEGATIVE_INFINITY;
+    if (stored?.createRevision !== this.first?.stored.createRevision)
+      this.first = stored === undefined ? null : { stored, sinceMs: nowMs };
+    [this.duePosition, this.passes] = [position + Math.max(0, at), passes];
   }
 
   /** A writer that others have overtaken asks for more time, so that no command is too slow to ever take effect. */
-  private put(): Operation<unknown> {
-    const neededMs = Math.max(patienceMsMin, 4 * this.writeMs + 2 * this.workMs);
-    const patienceMs = Math.ceil(Math.min(patienceMsMax, neededMs * 2 ** this.evictions));
-    return op.put(
-      this.key,
-      JSON.stringify({ holder: this.context.keys.id, patienceMs } satisfies TurnRecord),
-    );
-  }
-
-  private async send<Result>(
-    txn: { commit(options: InnerOptions): Promise<Result> },
-    onUnknown = (): void => undefined,
-  ): Promise<Result> {
-    const { coordinator, serving } = this.context;
-    const startMs = coordinator.clock.now();
-    this.mayHaveKey = true;
-    const result = await txn.commit({ signal: serving, onUnknown });
-    // One write that has waited out an election says nothing about the next.
-    this.writeMs = Math.min(coordinator.clock.now() - startMs, 2 * this.writeMs + patienceMsMin / 4);
-    return result;
+  private put(key: string): Operation<unknown> {
+    const patienceMs = Math.ceil(Math.min(patienceMsMax, this.neededMs * 2 ** this.evictions));
+    return op.put(key, JSON.stringify({ holder: this.context.keys.id, patienceMs } satisfies TurnRecord));
   }
 }

@@ -127,7 +127,7 @@ async function checkTrimmed(scene: Scene, session: Session): Promise<void> {
     const chunks = keys.filter((key) => key.startsWith("checkpoint/"));
     const isAlone = new Set(chunks.map((key) => key.split("/")[1])).size === 1;
     if (isAlone && chunks.length > 1) round.mark("checkpoint of several chunks");
-    if (isAlone && keys.every((key) => /^(checkpoint\/|head$|running\/peer\/|tip$)/.test(key))) return;
+    if (isAlone && keys.every((key) => /^(checkpoint\/|head$|pass$|running\/peer\/|tip$)/.test(key))) return;
     if (checkpoints === 2) return round.fail("XP75", `the idle machine has the keys ${keys.join(" ")}`);
   }
 }
