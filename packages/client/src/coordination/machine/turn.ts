@@ -31,10 +31,9 @@ export class Turn {
   private readonly follower: LogFollower;
   private readonly replicas: RunningReplicas;
   private readonly all: { readonly prefix: string };
-  /** The key of this turn, and that of the next: a transaction cannot delete a key and create it again. */
-  private keys: readonly [string, string];
-  /** Of this turn's key; 0 if it is not known to exist. */
-  private createRevision = 0;
+  private readonly key: string;
+  /** That of the key's latest write, which orders the turns; 0 if the key is not known to exist. */
+  private revision = 0;
   private mayHaveKey = false;
   /** The oldest turn ahead of this one, and since when that has been first. */
   private first: { readonly stored: KeyValue; readonly sinceMs: number } | null = null;
@@ -53,36 +52,35 @@ export class Turn {
     this.follower = follower;
     this.replicas = replicas;
     this.all = { prefix: context.prefix + machineKeys.turns };
-    const name = this.all.prefix + context.keys.uniqueName();
-    this.keys = [`${name}-a`, `${name}-b`];
+    this.key = this.all.prefix + context.keys.uniqueName();
   }
 
   /** Whether a write is likely to succeed now. */
   get isDue(): boolean {
-    if (this.createRevision === 0)
-      return this.context.coordinator.clock.now() - this.contendedAtMs > this.neededMs;
+    if (this.revision === 0) return this.context.coordinator.clock.now() - this.contendedAtMs > this.neededMs;
     return this.first === null || (this.follower.state?.position ?? 0) >= this.duePosition;
   }
 
   /** Takes a turn, or waits a while for it. */
   async wait(): Promise<void> {
-    if (this.createRevision === 0) return this.join();
+    if (this.revision === 0) return this.join();
     await this.context.until(() => this.isDue || this.follower.passes !== this.passes, patienceMsMin);
     if (!this.isDue) await this.poll();
   }
 
   /** Resolves when no other writer is ahead. */
   async acquire(signal: AbortSignal | undefined): Promise<void> {
-    while (this.createRevision === 0 || this.first !== null) {
+    while (this.revision === 0 || this.first !== null) {
       signal?.throwIfAborted();
-      await (this.createRevision > 0 && this.isDue ? this.poll() : this.wait());
+      await (this.revision > 0 && this.isDue ? this.poll() : this.wait());
     }
   }
 
   /** Takes a turn, or keeps the one that it has, and waits for the entries that the state lacks. */
   join(): Promise<void> {
     this.mayHaveKey = true;
-    return this.refresh([this.put(this.keys[0])]);
+    const { caller } = this.context.coordinator;
+    return this.refresh([beginTxn(caller).if(compare.missing(this.key)).do(this.put()).nested()]);
   }
 
   /**
@@ -96,17 +94,13 @@ export class Turn {
     onUnknown: () => void,
   ): Promise<number | null> {
     const { coordinator, serving } = this.context;
-    const { createRevision, keys, all, mayHaveKey } = this;
+    const { key, all, mayHaveKey } = this;
     const { passes } = this.follower;
-    const isFirst =
-      createRevision === 0
-        ? compare.createRevision(all).equals(0)
-        : compare.createRevision(all).greaterThan(createRevision - 1);
-    // A wait of any length has shown that there are others.
+    const oldest = compare.modRevision(all);
+    const isFirst = this.revision === 0 ? oldest.equals(0) : oldest.greaterThan(this.revision - 1);
+    // Only a read that has found no other turn ends that.
     const continues = expectsMore && this.contendedAtMs > Number.NEGATIVE_INFINITY;
-    const turnSteps = mayHaveKey
-      ? [op.delete(keys[0]), continues ? this.put(keys[1]) : op.delete(keys[1]), op.range(all)]
-      : [];
+    const turnSteps = mayHaveKey ? [continues ? this.put() : op.delete(key), op.range(all)] : [];
     const startMs = coordinator.clock.now();
     const options: InnerOptions = { signal: serving, onUnknown };
     const { succeeded, results, revision } = await beginTxn(coordinator.caller)
@@ -116,7 +110,7 @@ export class Turn {
     // One write that has waited out an election says little about the next.
     this.writeMs = Math.min(coordinator.clock.now() - startMs, 2 * this.writeMs + patienceMsMin / 4);
     if (!succeeded) return null;
-    [this.createRevision, this.evictions, this.mayHaveKey] = [0, 0, mayHaveKey && continues];
+    [this.revision, this.evictions, this.mayHaveKey] = [0, 0, mayHaveKey && continues];
     this.note(mayHaveKey ? (results.at(-1) as Turns).keyValues : [], position, passes);
     return revision;
   }
@@ -124,14 +118,13 @@ export class Turn {
   /** Gives up the turn, and tells those who count on its entry. Never rejects: others delete a turn that is left. */
   async leave(): Promise<void> {
     if (!this.mayHaveKey) return;
-    [this.createRevision, this.mayHaveKey] = [0, false];
+    [this.revision, this.mayHaveKey] = [0, false];
     const { coordinator, prefix } = this.context;
-    const deletions = this.keys.map((key) => op.delete(key));
     // A machine that was removed gets no key again.
     await beginTxn(coordinator.caller)
       .if(compare.exists(prefix + machineKeys.head))
-      .do(...deletions, op.put(prefix + machineKeys.pass, ""))
-      .else(...deletions)
+      .do(op.delete(this.key), op.put(prefix + machineKeys.pass, ""))
+      .else(op.delete(this.key))
       .commit({ timeoutMs: releaseTimeoutMs, repeatable: true })
       .catch(() => undefined);
   }
@@ -153,7 +146,7 @@ export class Turn {
       this.replicas.isRunning(holder) ? patienceMs : 0,
     );
     if (clock.now() - sinceMs < limitMs) return this.refresh([]);
-    const isSame = compare.createRevision(stored.key).equals(stored.createRevision);
+    const isSame = compare.modRevision(stored.key).equals(stored.modRevision);
     return this.refresh([beginTxn(caller).if(isSame).do(op.delete(stored.key)).nested()]);
   }
 
@@ -176,21 +169,23 @@ export class Turn {
   /** Takes in the turns that the store has had while its log was at a position. */
   private note(turns: readonly KeyValue[], position: number, passes: number): void {
     const nowMs = this.context.coordinator.clock.now();
-    const sorted = turns.toSorted((one, other) => one.createRevision - other.createRevision);
-    const at = sorted.findIndex((one) => this.keys.includes(one.keyText()));
+    const sorted = turns.toSorted((one, other) => one.modRevision - other.modRevision);
+    const at = sorted.findIndex((one) => one.keyText() === this.key);
     const [own, stored] = [sorted[at], at > 0 ? sorted[0] : undefined];
-    if (this.createRevision > 0 && own?.createRevision !== this.createRevision) this.evictions++;
-    if (own?.keyText() === this.keys[1]) this.keys = [this.keys[1], this.keys[0]];
-    this.createRevision = own?.createRevision ?? 0;
+    if (this.revision > 0 && own?.modRevision !== this.revision) this.evictions++;
+    this.revision = own?.modRevision ?? 0;
     this.contendedAtMs = sorted.length > (own === undefined ? 0 : 1) ? nowMs : Number.NEGATIVE_INFINITY;
-    if (stored?.createRevision !== this.first?.stored.createRevision)
+    if (stored?.modRevision !== this.first?.stored.modRevision)
       this.first = stored === undefined ? null : { stored, sinceMs: nowMs };
     [this.duePosition, this.passes] = [position + Math.max(0, at), passes];
   }
 
   /** A writer that others have overtaken asks for more time, so that no command is too slow to ever take effect. */
-  private put(key: string): Operation<unknown> {
+  private put(): Operation<unknown> {
     const patienceMs = Math.ceil(Math.min(patienceMsMax, this.neededMs * 2 ** this.evictions));
-    return op.put(key, JSON.stringify({ holder: this.context.keys.id, patienceMs } satisfies TurnRecord));
+    return op.put(
+      this.key,
+      JSON.stringify({ holder: this.context.keys.id, patienceMs } satisfies TurnRecord),
+    );
   }
 }
