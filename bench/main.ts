@@ -31,6 +31,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
       "a command on cluster.machine, beside startMember and PySyncObj",
       "[--python PATH] [--rounds N]",
     ],
+    "machine-size": [
+      "for how long a large state of cluster.machine blocks the event loop",
+      "[--build DIR] [--mebibytes N] [--record-bytes N]",
+    ],
     member: ["proposals, reads and failover of three embedded members", null],
     million: ["memory and restart time with a million keys", "[--keys N]"],
     operations: [
