@@ -23,7 +23,7 @@ const recordBytes = readNumber("--record-bytes", values["record-bytes"], 36);
 const records = Math.floor((readNumber("--mebibytes", values.mebibytes, 1) * 2 ** 20) / recordBytes);
 const folder = mkdtempSync(join(tmpdir(), "quorate-machine-"));
 const ports = await freePorts(3);
-const replicas = ports.map(() => new RemoteProcess<Calls>(new URL("replica.ts", import.meta.url)));
+const replicas = ports.map(() => new RemoteProcess<Calls>(new URL("./replica.ts", import.meta.url)));
 const [writer, , restarted] = replicas as [RemoteProcess<Calls>, RemoteProcess<Calls>, RemoteProcess<Calls>];
 const print = startTable({ phase: 29, seconds: 7, "longest block, ms": 17, "CPU time, ms": 12 });
 

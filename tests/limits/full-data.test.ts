@@ -26,7 +26,7 @@ for (const shape of ["sets", "arrays", "ids"] as const)
         while (code === "")
           await machine.propose("add", undefined, given === "ids" ? { id: `${accepted}` } : {}).then(
             () => accepted++,
-            (error: ClientError) => (code = error.code),
+            (error: unknown) => (code = (error as ClientError).code),
           );
         await cluster.close();
         machine = null as never;
@@ -56,8 +56,8 @@ test("map: one that fills a small heap stops no mutex and no singleton", async (
       const sessions = await cluster.map("sessions");
       let full = "";
       for (let [count, length] = [0, 500_000]; length > 100;)
-        await sessions.set(`${count++}`, "x".repeat(length)).catch((error: ClientError) => {
-          [full, length] = [error.code, length >> 2];
+        await sessions.set(`${count++}`, "x".repeat(length)).catch((error: unknown) => {
+          [full, length] = [(error as ClientError).code, length >> 2];
         });
       const held = await cluster.mutex("invoices").run(() => "mutex");
       return [
@@ -78,7 +78,7 @@ test("machine: opens and is read at the store's quota, also with a new field, an
     const codeOf = (call: Promise<unknown>) =>
       call.then(
         () => "",
-        (error: ClientError) => error.code,
+        (error: unknown) => (error as ClientError).code,
       );
     let cluster = await quorate.join(options);
     await (await cluster.machine("till", quorate.defineMachine({ initial: { cents: 0 }, commands }))).propose(

@@ -65,7 +65,8 @@ export class KeyedOverlay {
     const { cells, isCleared, addedCount } = this;
     for (const cell of cells.values()) if (cell !== null) onCell(cell);
     this.addedCount -= this.size;
-    [this.cells, this.isCleared] = [new Map(), true];
+    this.cells = new Map();
+    this.isCleared = true;
     return () => {
       [this.cells, this.isCleared, this.addedCount] = [cells, isCleared, addedCount];
       this.firstKnown = this.firstTail = 0;

@@ -115,6 +115,7 @@ function randomCommand(seed: number): Work {
           () => node.splice(at()).map(note).length,
           () => Array.prototype.splice.call(node, at(), at(), ...values()).length,
           () => Array.prototype.unshift.apply(node, values()),
+          // oxlint-disable-next-line unicorn/no-array-reverse -- the change is the subject
           () => node.reverse().length,
           () => node.sort((one, other) => (typeof one).localeCompare(typeof other)).length,
           () => node.copyWithin(at(), at()).length,
@@ -229,14 +230,14 @@ test("a record's size follows what its command has changed", () => {
   };
   const state = stateOf(value);
   const works: readonly ((state: typeof value) => unknown)[] = [
-    ({ byId }) => byId.get(7)!.count++,
-    ({ list }) => list.findLast(({ id }) => id === 5)!.count++,
-    ({ list }) => list.push(list.shift()!),
+    ({ byId }) => (byId.get(7) ?? assert.fail()).count++,
+    ({ list }) => (list.findLast(({ id }) => id === 5) ?? assert.fail()).count++,
+    ({ list }) => list.push(list.shift() ?? assert.fail()),
     ({ list }) => list.splice(100, 10_000).length,
     ({ list }) => void list.sort((one, other) => one.id - other.id),
     ({ byId }) => byId.clear(),
     ({ bytes }) => (bytes[50_000] = 1),
-    ({ list: [first] }) => void Array.from({ length: 10_000 }, () => first!.count++),
+    ({ list: [first] }) => void Array.from({ length: 10_000 }, () => (first ?? assert.fail()).count++),
     (all) => ((all.text = "x".repeat(10_000)), (all.text = (() => 0) as never), (all.text = "y")),
   ];
   for (const work of works) {
@@ -254,7 +255,7 @@ test("a rejected deletion and a queue's removals read no other key of a large co
   type State = { free: Set<number> };
   const reject = (state: State): unknown => state.free.delete(5000) && assert.fail();
   const takeFirst = (state: State): unknown =>
-    Array.from({ length: 100 }, () => state.free.delete(state.free.keys().next().value!)).length;
+    Array.from({ length: 100 }, () => state.free.delete(state.free.keys().next().value ?? 0)).length;
   const { outcomes } = record(new ChangeState({ free }, []), [reject, reject, takeFirst]);
   assert.deepEqual([outcomes.map(({ kind }) => kind), pulled], [["threw", "threw", "returned"], 100]);
 });
@@ -333,7 +334,7 @@ test("an error keeps its name and those plain properties that fit, as they were 
   );
   assert.ok(error instanceof Error);
   assert.deepEqual(
-    [error.name, error.message, { ...error }],
+    [error.name, error.message, Object.fromEntries(Object.entries(error))],
     ["RangeError", "no", { code: "SOLD_OUT", order: { items: [1, 2] } }],
   );
   assert.deepEqual(plain, { status: 409 });

@@ -43,8 +43,8 @@ test("shared machine: a new field of initial gets its value once, and survives o
     await old.propose("add", 5);
     const withOffer = (percent: number) =>
       defineMachine({
-        initial: { ...initial, offer: { percent } as { percent?: number } },
-        commands: { ...tally.commands, endOffer: ({ offer }) => delete offer.percent },
+        initial: { ...initial, offer: { percent } },
+        commands: { ...tally.commands, endOffer: ({ offer }) => Reflect.deleteProperty(offer, "percent") },
       });
     const [a, b] = [
       await client.machine("tally", withOffer(10)),
@@ -177,7 +177,7 @@ for (const dies of [true, false])
           return send();
         });
       holdWhileTurn();
-      const activation = a.activate().catch((error: Error) => error.message);
+      const activation = a.activate().catch(String);
       await until(() => resume !== null);
       const old = await client.machine("tally", tally);
       if (dies) one.process.kill();

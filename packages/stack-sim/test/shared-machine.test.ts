@@ -208,7 +208,8 @@ test("shared machine: a repeat has the first error's name and properties, and ma
       await start("a").client.machine("shop", shop),
       await start("b").client.machine("shop", shop),
     ];
-    const causeOf = (call: Promise<unknown>) => call.catch((error: Error) => error.cause) as Promise<SoldOut>;
+    const causeOf = (call: Promise<unknown>) =>
+      call.catch((error: unknown) => (error as Error).cause) as Promise<SoldOut>;
     const first = await causeOf(a.propose("take", { item: "lamp", count: 1 }, { id: "order" }));
     const repeat = await causeOf(b.propose("take", { count: 1, item: "lamp" }, { id: "order" }));
     assert.ok(first instanceof SoldOut);

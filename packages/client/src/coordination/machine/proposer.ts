@@ -249,9 +249,9 @@ export class Proposer {
     for (const call of waiting) call.isConfirmed = true;
   }
 
-  private awaitName(): Promise<void> {
-    const { error } = this.replicas;
-    return error === null ? this.awaitNews() : Promise.reject(error);
+  private async awaitName(): Promise<void> {
+    if (this.replicas.error !== null) throw this.replicas.error;
+    await this.awaitNews();
   }
 
   /** Waits for the next change of the state or the replicas. A clock changes without notice. */
