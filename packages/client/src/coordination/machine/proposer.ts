@@ -237,10 +237,10 @@ export class Proposer {
   }
 
   /** Fails calls without an entry, once the reason is known to be no older than they are. */
-  private async confirm(error: ClientError, affected: Iterable<Call> = this.calls): Promise<void> {
+  private async confirm(reason: ClientError, affected: Iterable<Call> = this.calls): Promise<void> {
     const { follower, replicas, context } = this;
-    const calls = [...affected];
-    if (calls.every(({ isConfirmed }) => isConfirmed)) return this.fail(calls, error);
+    const confirmed = [...affected].filter(({ isConfirmed }) => isConfirmed);
+    if (confirmed.length > 0) return this.fail(confirmed, reason);
     const waiting = [...this.calls];
     await Promise.all([
       follower.sync(),
