@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { ClientError } from "@quorate/quorate";
 import { runCapped } from "./kit.ts";
 
-for (const shape of ["sets", "arrays", "ids"] as const)
+for (const shape of ["sets", "carts", "ids"] as const)
   test(`machine: ${shape} that fill a small heap stop neither holds nor maps, and load again`, async () => {
     const result = await runCapped(
       async ({ quorate, dataDir, given }) => {
@@ -14,7 +14,7 @@ for (const shape of ["sets", "arrays", "ids"] as const)
           commands: {
             add({ items }) {
               for (let left = given === "ids" ? 0 : 2000; left > 0; left--)
-                items.set(items.size, given === "sets" ? new Set([left]) : { tags: [`tag ${left}`] });
+                items.set(items.size, given === "sets" ? new Set([left]) : { [800 + (left % 200)]: 1 });
               return "r".repeat(given === "ids" ? 100_000 : 0);
             },
             sweep: ({ items }) => items.clear(),
@@ -36,7 +36,7 @@ for (const shape of ["sets", "arrays", "ids"] as const)
         await cluster.mutex("invoices").run(() => cluster.counter("invoices").add());
         await (await cluster.map("flags")).set("beta", true);
         const size = await machine.read(({ items }) => items.size);
-        await machine.propose("sweep");
+        await machine.propose("sweep", undefined, given === "ids" ? {} : { id: "sweep" });
         await machine.propose("add");
         return { code, accepted, size };
       },
@@ -101,4 +101,34 @@ test("machine: opens and is read at the store's quota, also with a new field, an
     return [...atQuota, await till.read((state) => state)];
   });
   assert.deepEqual(result, [{ cents: 500, refunds: 0 }, "no-space", { cents: 501, refunds: 0 }]);
+});
+
+test("machine: a command or a migrated copy that would exhaust the heap is rejected, and the process lives", async () => {
+  const codes = await runCapped(
+    async ({ quorate, dataDir }) => {
+      const first = quorate.defineMachine({
+        initial: { items: [] as { isPaid: boolean }[] },
+        commands: {
+          add: ({ items }) => items.push(...Array.from({ length: 5000 }, () => ({ isPaid: false }))),
+          payAll({ items }) {
+            for (const item of items) item.isPaid = true;
+          },
+        },
+      });
+      const codeOf = (call: Promise<unknown>) =>
+        call.then(String, (error: unknown) => (error as ClientError).code);
+      const cluster = await quorate.join({ dataDir, requestTimeoutMs: 60_000 });
+      const machine = await cluster.machine("items", first);
+      while ((await codeOf(machine.propose("add"))) !== "too-large");
+      const paid = [
+        await codeOf(machine.propose("payAll")),
+        await machine.read(({ items }) => items[0]?.isPaid),
+      ];
+      await machine.close();
+      const next = await cluster.machine("items", first.upgrade({ migrate: (state) => state, commands: {} }));
+      return [...paid, await codeOf(next.read(() => 0)), await codeOf(next.activate())];
+    },
+    { heapMiB: 96 },
+  );
+  assert.deepEqual(codes, ["too-large", false, "too-large", "version-inactive"]);
 });

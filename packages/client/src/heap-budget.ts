@@ -75,6 +75,11 @@ export class HeapBudget {
       : limitBytes - data - Math.max(0, work - reserveBytes);
   }
 
+  /** Whether brief work, which is not charged, holds a good part of a heap that is nearly full. */
+  isHeapLow(briefBytes: number): boolean {
+    return briefBytes > this.limitBytes / 8 && getHeapStatistics().used_heap_size > 1.6 * this.limitBytes;
+  }
+
   hasRoom(bytes: number): boolean {
     return bytes <= this.roomBytes;
   }

@@ -23,6 +23,8 @@ import type { Draft } from "./view.ts";
 
 export const resultBytesMax = 1024 * 1024;
 export const changesBytesMax = 64 * 1024 * 1024;
+/** A change of a further object, with its view and its overlay. */
+const changeHeapBytes = 500;
 
 export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex"> & {
   /** The version whose commands run. */
@@ -34,6 +36,8 @@ export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex"> &
   /** The state and the IDs stop growing once they have taken so much more memory. The last command may take `spareBytes` on top. */
   readonly roomBytes: number;
   readonly spareBytes: number;
+  /** Whether a command must end because it holds so much memory while it runs. */
+  readonly isHeapLow?: (bytes: number) => boolean;
 };
 
 /** See the top of this file. */
@@ -108,7 +112,9 @@ export class ChangeBatch {
         ? skipped(name, first.outcome)
         : rejected(name, "id-reused");
     if (!Object.hasOwn(code.commands, name)) return skipped(name, { kind: "unknown", version: code.version });
-    if (id !== "" && !ledger.hasRoom(id, ageMs, this.roomBytes > 0)) return rejected(name, "ids-full");
+    // A command that shrinks a full state may have an ID too.
+    const hasMemory = this.roomBytes > 0 || ledger.heapBytes + this.idHeapBytes < this.options.spareBytes / 2;
+    if (id !== "" && !ledger.hasRoom(id, ageMs, hasMemory)) return rejected(name, "ids-full");
     const ran = this.run(name, input);
     if (typeof ran === "string") return rejected(name, ran);
     const { outcome, changes } = ran;
@@ -127,13 +133,18 @@ export class ChangeBatch {
     const isShort = isFull || this.roomBytes <= 0;
     this.unsettled?.settle();
     this.unsettled = null;
-    const transaction = new Transaction(this.draft, isShort);
+    let isOverrun = false;
+    const transaction = new Transaction(this.draft, isShort, (changes) => {
+      isOverrun ||= this.options.isHeapLow?.(changes * changeHeapBytes) === true;
+      if (isOverrun) throw new RangeError("the command has changed too many objects for the heap");
+    });
     try {
       const result = insideCommand(() =>
         transaction.run((state) =>
           (code.commands as MachineCommands<never>)[name]?.(state, input as never, context),
         ),
       );
+      if (isOverrun) return "many-changes";
       const outcome = new ByteWriter().flag(true);
       if (isPrimitive(result)) writePrimitive(outcome, result);
       else new Encoder(outcome, [["the result", result]], transaction.rules).writeAll(resultBytesMax);
@@ -148,6 +159,7 @@ export class ChangeBatch {
       this.unsettled = record;
       return { outcome: outcome.view(), changes: record.bytes };
     } catch (thrown) {
+      if (isOverrun) return "many-changes";
       this.thrown.set(this.commands.length, thrown);
       const error = logError(thrown, transaction.rules);
       return {

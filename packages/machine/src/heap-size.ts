@@ -33,5 +33,15 @@ export function entryHeapBytes(container: object, key: unknown, count = Number.P
   if (Array.isArray(container)) return 12;
   if (container instanceof Map) return 56 + primitiveHeapBytes(key);
   if (container instanceof Set) return 40 + primitiveHeapBytes(key);
-  return count <= sharedKeysMax ? 12 : 72 + primitiveHeapBytes(key);
+  if (count > sharedKeysMax) return 72 + primitiveHeapBytes(key);
+  return looksLikeData(String(key)) ? 176 + primitiveHeapBytes(key) : 12;
+}
+
+/** Objects share a layout only if they have the same keys. A number or an ID as a key costs a table or a layout of its own. */
+function looksLikeData(key: string): boolean {
+  return key.length > 24 || isDigit(key, 0) || isDigit(key, key.length - 1) || isDigit(key, key.length >> 1);
+}
+
+export function isDigit(text: string, at: number): boolean {
+  return text.charCodeAt(at) >= 48 && text.charCodeAt(at) <= 57;
 }

@@ -14,7 +14,7 @@ export {
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
 export { isInCommand } from "./command-scope.ts";
-export { type Field, fieldsOf } from "./initial-fields.ts";
+export { type Field, fieldsOf, findNewFields } from "./initial-fields.ts";
 export { reviveError } from "./logged-error.ts";
 export { decodeEntry, encodeCommand, encodeEntry, StateDecoder } from "./machine-format.ts";
 export { decodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";

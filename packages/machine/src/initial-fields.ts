@@ -26,6 +26,36 @@ export function fieldsOf(initial: object): readonly Field[] {
   return fields.slice(1);
 }
 
+/**
+ * The fields that a state has not been given. `{ [randomUUID()]: … }` has another key at each start, which is no new field. So where
+ * an object has also lost a key, its new ones are `doubtful`, except for names at the top level.
+ */
+export function findNewFields(
+  fields: readonly Field[],
+  given: ReadonlySet<string>,
+): { readonly added: readonly Field[]; readonly doubtful: readonly Field[] } {
+  const [added, doubtful]: [Field[], Field[]] = [[], []];
+  if (fields.every(({ id }) => given.has(id))) return { added, doubtful };
+  const parentOf = (path: readonly string[]): string => JSON.stringify(path.slice(0, -1));
+  const present = new Set(fields.map(({ id }) => id));
+  const shrunk = new Set(
+    [...given].filter((id) => !present.has(id)).map((id) => parentOf(JSON.parse(id) as string[])),
+  );
+  const skipped = new Set<string>();
+  for (const field of fields) {
+    const { id, path } = field;
+    if (given.has(id)) continue;
+    const isName = /^[\p{L}_$][\p{L}\d_$]*$/u.test(path.at(-1) ?? "");
+    if (skipped.has(parentOf(path))) skipped.add(id);
+    else if (!shrunk.has(parentOf(path)) || (isName && path.length === 1)) added.push(field);
+    else {
+      skipped.add(id);
+      if (isName) doubtful.push(field);
+    }
+  }
+  return { added, doubtful };
+}
+
 /** Sets those of the fields that the state lacks, where it has their parents. */
 export function fillFields(state: object, fields: readonly Field[]): void {
   for (const { path, value } of fields) {

@@ -21,9 +21,9 @@ export function identityOf(machine: MachineVersion): string {
   return `${version} ${hashes.sort().slice(0, count).join("")} ${name}`;
 }
 
-/** Whether an identity names a property of the initial state. */
-export function listsField(identity: string, field: string): boolean {
-  return identity.split(" ")[1]?.includes(hashOf(field)) === true;
+/** Whether the initial state behind an identity may have a property. An identity that is full has omitted some. */
+export function mayHaveField(identity: string, field: string): boolean {
+  return identity.length + 4 > lengthMax || identity.split(" ")[1]?.includes(hashOf(field)) === true;
 }
 
 function hashOf(field: string): string {

@@ -20,7 +20,8 @@ export type Rejection =
   | "no-memory"
   | "ids-full"
   | "large-result"
-  | "large-changes";
+  | "large-changes"
+  | "many-changes";
 
 /** The result of an entry. It must not depend on versions that are not active, which only some members have. */
 export type MachineOutcome =

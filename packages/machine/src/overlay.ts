@@ -1,6 +1,7 @@
 /**
  * A container of the state as commands have changed it. The container itself stays as it is, because JavaScript can put a deleted key
- * back in its place only by rebuilding the container. A *cell* is the change that has set a value. Each change of an overlay returns the function that undoes it, at the same cost.
+ * back in its place only by rebuilding the container. A *cell* is the change that has set a value. Each change of an overlay returns the
+ * function that undoes it, at the same cost.
  */
 
 import { absent, Change, entryOf, insertElements, isCollection } from "./change.ts";
@@ -16,8 +17,8 @@ export function valueOf(entry: unknown): unknown {
 /** A map, a set or a plain object. Its keys are those of the container that are not hidden, followed by a tail of insertions. */
 export class KeyedOverlay {
   private readonly base: object;
-  /** Null hides a key. */
-  private cells = new Map<unknown, Change | null>();
+  /** Null hides a key. A command may change one property each of very many objects, so a single cell needs no table. */
+  private cells: Map<unknown, Change | null> | Change | null = null;
   private isCleared = false;
   private addedCount = 0;
   private tail: unknown[] | null = null;
@@ -37,12 +38,12 @@ export class KeyedOverlay {
   }
 
   get isChanged(): boolean {
-    return this.cells.size > 0 || this.isCleared;
+    return this.cells !== null || this.isCleared;
   }
 
   /** A value of the container, a {@link Change}, or `absent`. */
   get(key: unknown): unknown {
-    const cell = this.cells.get(key);
+    const cell = this.cellOf(key);
     if (cell !== undefined) return cell ?? absent;
     return this.isCleared ? absent : entryOf(this.base, key);
   }
@@ -50,7 +51,8 @@ export class KeyedOverlay {
   /** `before` is what `get` returns for the key. */
   set(key: unknown, cell: Change, before: unknown): Undo {
     // A map stores -0 as 0.
-    if (before === absent) cell.tailAt = (this.tail ??= []).push(key === 0 ? 0 : key) - 1;
+    const stored = key === 0 ? 0 : key;
+    if (before === absent) cell.tailAt = (this.tail?.push(stored) ?? (this.tail = [stored]).length) - 1;
     else if (before instanceof Change) cell.tailAt = before.tailAt;
     return this.replace(key, cell, before === absent ? 1 : 0);
   }
@@ -63,9 +65,9 @@ export class KeyedOverlay {
   /** Empties a map or a set. `onCell` gets each cell that it has had. */
   clear(onCell: (cell: Change) => void): Undo {
     const { cells, isCleared, addedCount } = this;
-    for (const cell of cells.values()) if (cell !== null) onCell(cell);
+    for (const cell of cells instanceof Map ? cells.values() : [cells]) if (cell !== null) onCell(cell);
     this.addedCount -= this.size;
-    this.cells = new Map();
+    this.cells = null;
     this.isCleared = true;
     return () => {
       [this.cells, this.isCleared, this.addedCount] = [cells, isCleared, addedCount];
@@ -84,13 +86,13 @@ export class KeyedOverlay {
         if (next.done === true) break;
         keys.push(next.value);
       }
-      const cell = this.cells.size === 0 ? undefined : this.cells.get(keys[at]);
+      const cell = this.cellOf(keys[at]);
       if (cell === undefined || cell?.tailAt === -1) yield keys[at];
       else if (at === this.firstKnown) this.firstKnown++;
     }
     for (let at = this.firstTail; at < (this.tail?.length ?? 0); at++) {
       const key = this.tail?.[at];
-      if (this.cells.get(key)?.tailAt === at) yield key;
+      if (this.cellOf(key)?.tailAt === at) yield key;
       else if (at === this.firstTail) this.firstTail++;
     }
   }
@@ -109,13 +111,27 @@ export class KeyedOverlay {
       : { keys, values: keys.map((key) => valueOf(this.get(key))) };
   }
 
+  private cellOf(key: unknown): Change | null | undefined {
+    const { cells } = this;
+    if (cells === null) return undefined;
+    if (cells instanceof Map) return cells.get(key);
+    return cells.key === key || Object.is(cells.key, key) ? cells : undefined;
+  }
+
+  private table(): Map<unknown, Change | null> {
+    const { cells } = this;
+    if (cells instanceof Map) return cells;
+    return (this.cells = new Map<unknown, Change | null>(cells === null ? [] : [[cells.key, cells]]));
+  }
+
   private replace(key: unknown, cell: Change | null, added: number): Undo {
-    const former = this.cells.get(key);
-    this.cells.set(key, cell);
+    const former = this.cellOf(key);
+    if (this.cells === null && cell !== null) this.cells = cell;
+    else this.table().set(key, cell);
     this.addedCount += added;
     return () => {
-      if (former === undefined) this.cells.delete(key);
-      else this.cells.set(key, former);
+      if (former === undefined) this.table().delete(key);
+      else this.table().set(key, former);
       this.addedCount -= added;
       this.firstKnown = this.firstTail = 0;
     };

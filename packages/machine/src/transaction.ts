@@ -87,10 +87,11 @@ export class Transaction {
   private readonly draft: Draft;
   private readonly journal: Journal;
 
-  /** {@link growth} needs `tracksGrowth`. */
-  constructor(draft: Draft, tracksGrowth: boolean) {
+  /** {@link growth} needs `tracksGrowth`. See `Journal.checkMemory`. */
+  constructor(draft: Draft, tracksGrowth: boolean, checkMemory: Journal["checkMemory"] = null) {
     this.draft = draft;
     this.journal = new Journal(draft, tracksGrowth);
+    this.journal.checkMemory = checkMemory;
     this.rules = { unwrap: this.unwrap, changed: this.changed };
   }
 
@@ -143,7 +144,10 @@ export class Transaction {
 
   /** Takes the changes out of the draft. */
   undo(): void {
-    for (const step of this.journal.undoSteps.toReversed()) step();
+    const { undoSteps } = this.journal;
+    if (undoSteps !== null) return undoSteps.toReversed().forEach((step) => step());
+    this.draft.overlays.clear();
+    this.draft.leaves.clear();
   }
 
   close(): void {

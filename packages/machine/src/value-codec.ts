@@ -10,7 +10,7 @@
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { classOf } from "./define-machine.ts";
-import { entryHeapBytes, objectHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
+import { entryHeapBytes, isDigit, objectHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
 import { ObjectTable } from "./object-table.ts";
 import { readText, writeShortAscii } from "./short-text.ts";
 
@@ -410,8 +410,14 @@ export function describeKey(key: unknown): string {
   return /^[a-z_]\w*$/i.test(text) ? `.${text}` : `[${text}]`;
 }
 
+const sparseKey = 2 ** 31;
+
 /** Sets an own property, also one named `__proto__`. */
 export function setProperty(target: object, key: string, value: unknown): void {
+  if (typeof key === "string" && isDigit(key, 0) && Number(key) > 16 && !(Number(key) - 1 in target)) {
+    // For the key 999, V8 would allocate a list of 1,500 elements. After such a large key, it uses a hash table for good.
+    if (!(sparseKey in target)) Reflect.deleteProperty(Object.assign(target, { [sparseKey]: 0 }), sparseKey);
+  }
   if (key === "__proto__")
     Object.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });
   else (target as Record<string, unknown>)[key] = value;

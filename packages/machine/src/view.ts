@@ -26,6 +26,8 @@ export type Draft = {
 /** The view whose proxy was last asked whether it is extensible. That saves a table of all proxies. */
 let probed: View | null = null;
 
+const changesPerCheck = 2048;
+
 let openJournals = 0;
 
 /** What one function has seen and changed. */
@@ -34,7 +36,8 @@ export class Journal {
   /** A query inside another transaction must leave that one's fields alone. */
   readonly views = new ObjectTable<View>(openJournals++ === 0 ? "view" : null);
   readonly changes: Change<View>[] = [];
-  readonly undoSteps: Undo[] = [];
+  /** Null if the draft had no changes before, so that emptying it is the undo. */
+  readonly undoSteps: Undo[] | null;
   /** The keys and values that have entered and left the state. */
   readonly growth: { readonly inserted: unknown[]; readonly removed: unknown[] } | null;
   /** By the copy that the function has got. */
@@ -42,9 +45,12 @@ export class Journal {
   /** The arrays that have had holes. */
   holed: Set<ArrayOverlay> | null = null;
   isOpen = true;
+  /** Called from time to time with the number of changes. It may throw. */
+  checkMemory: ((changes: number) => void) | null = null;
 
   constructor(draft: Draft, tracksGrowth: boolean) {
     this.draft = draft;
+    this.undoSteps = draft.overlays.size + draft.leaves.size === 0 ? null : [];
     this.growth = tracksGrowth ? { inserted: [], removed: [] } : null;
   }
 
@@ -74,7 +80,8 @@ export class Journal {
 
   record(change: Change<View>, undo: Undo): void {
     this.changes.push(change);
-    this.undoSteps.push(undo);
+    this.undoSteps?.push(undo);
+    if (this.changes.length % changesPerCheck === 0) this.checkMemory?.(this.changes.length);
   }
 
   /** Notes an entry that has left its container. */
@@ -219,7 +226,8 @@ export class View implements ProxyHandler<object> {
     if (!Array.isArray(this.target)) return this.delete(key);
     if (key === "length") return false;
     // The hole must be filled or cut off later, so only that is a change.
-    journal.undoSteps.push(this.array().set(Number(key), absent, before));
+    const undo = this.array().set(Number(key), absent, before);
+    journal.undoSteps?.push(undo);
     journal.retire(before);
     this.noteHoles();
     return true;

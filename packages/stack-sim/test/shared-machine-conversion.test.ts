@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { type Client, type ClientError, defineMachine } from "@quorate/client";
+import { applyHoldNotice } from "@quorate/client/embedded";
 import { machineKeys } from "@quorate/client/machine-layout";
 import { dropped, withClients } from "./scripted-clients.ts";
-import { countOf, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
+import { countOf, fillLog, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
 
 /** Stores keys that a release has written. A fixture is never regenerated. That of format 1 has a count of 7, and an `add` in its log. */
 async function storeFixture(client: Client, format: 1 | 2): Promise<void> {
@@ -177,4 +178,40 @@ test("shared machine: the keys of format 2 open with every kind of change, and w
     });
     assert.equal(state.alias, state.list[0]);
     assert.equal(state.alias, state.values.first);
+  }));
+
+test("machine conversion: a replay with a TypeError is reported, and neither converted nor trimmed by itself", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("a");
+    applyHoldNotice(client, { releases: "current" });
+    await storeFixture(client, 1);
+    let config = undefined as unknown as { factor: number };
+    const definition = withAdd((state, amount) => (state.count += amount * config.factor));
+    const errors: string[] = [];
+    const early = await client.machine("tally", definition, {
+      onError: ({ message }) => errors.push(message),
+    });
+    await fillLog(early);
+    await sleep(10_000);
+    await early.close();
+    assert.match(errors.join(), /^machine "tally" is not converted, .*TypeError.*restart/);
+    config = { factor: 1 };
+    assert.equal(await countOf(await client.machine("tally", definition)), 7);
+    assert.equal((await headOf(client)).format, 2);
+  }));
+
+test("machine conversion: fields that commands have deleted stay deleted, however many initial has", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    applyHoldNotice(client, { releases: "mixed" });
+    const seats = Array.from({ length: 30 }, (_, at) => `seat${at}`);
+    const hall = defineMachine({
+      initial: Object.fromEntries(seats.map((seat) => [seat, "free"])),
+      commands: { sell: (state, seat: string) => Reflect.deleteProperty(state, seat) },
+    });
+    const a = await client.machine("tally", hall);
+    await Promise.all(seats.map((seat) => a.propose("sell", seat)));
+    assert.equal((await headOf(client)).format, 1);
+    await a.activate();
+    assert.deepEqual(await a.read((state) => state), {});
   }));

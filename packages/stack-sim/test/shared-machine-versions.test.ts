@@ -187,3 +187,31 @@ for (const dies of [true, false])
       assert.deepEqual([(await headOf(client)).version, await countOf(old)], [1, 1]);
       if (!dies) assert.match(String(await activation), /replica old has version 1/);
     }));
+
+test("shared machine: keys that initial or migrate generate are not taken for new fields", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    let ids = 0;
+    const define = () =>
+      defineMachine({ initial: { cents: 0, admins: { [`id${++ids}`]: true } }, commands: {} }).upgrade({
+        migrate: ({ cents, admins }) => ({ admins, accounts: { [`id${++ids}`]: { cents } } }),
+        commands: {},
+      });
+    const first = await (await client.machine("bank", define())).read((state) => state);
+    assert.deepEqual(await (await client.machine("bank", define())).read((state) => state), first);
+  }));
+
+test("shared machine: code that has a version without its later migrate neither passes nor follows the activation", () =>
+  withClients(async ({ start }) => {
+    const forgetful = tally.upgrade({ commands: tally.commands });
+    const old = await start("old").client.machine("tally", forgetful);
+    const a = await start("a").client.machine("tally", second);
+    await assert.rejects(a.activate(), { message: /replica old has version 2 without its migrate/ });
+    await old.close();
+    await a.activate();
+    const late = await start("late").client.machine("tally", forgetful);
+    await assert.rejects(late.propose("add", 1), {
+      code: "machine-stopped",
+      message: /active with a migrate/,
+    });
+  }));

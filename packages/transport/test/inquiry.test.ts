@@ -105,7 +105,7 @@ describe("inquiries (requests without a member ID)", () => {
     }
   });
 
-  test("with an unsupported version are rejected", { versions: { min: 8, max: 9 } }, async (one) => {
+  test("with an unsupported version are rejected", { versions: { min: 98, max: 99 } }, async (one) => {
     const answer = await ask(one.address);
     assert.deepEqual([answer.ok, answer.ok ? null : answer.cause], [false, "noCommonVersion"]);
   });

@@ -10,11 +10,13 @@ import {
   decodeOutcomes,
   encodeChangeEntry,
   type Field,
+  findNewFields,
+  type Migration,
   MigrationQueue,
   queryWithFields,
 } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
-import type { ClientError } from "../../client-error.ts";
+import { ClientError } from "../../client-error.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { compare } from "../../keys/txn.ts";
 import { ChangeLog, effectsOf, readEntry } from "./change-log.ts";
@@ -59,7 +61,7 @@ export class ChangeReplica implements LocalState {
   head: ChangeHead;
   private readonly context: MachineContext;
   private storedHead: KeyValue;
-  private newFields: readonly Field[];
+  private newFields: readonly Field[] = [];
   /** The latest revision at which the store is known to have had this state. */
   private revision: number;
   /**
@@ -80,6 +82,7 @@ export class ChangeReplica implements LocalState {
     const log = await ChangeLog.restore(context.keys, head, revision);
     const replica = new ChangeReplica(context, storedHead, head, log, revision);
     await log.catchUp(tip, revision, (entry) => replica.noteEntry(entry));
+    replica.findFields();
     replica.charge();
     return replica;
   }
@@ -99,12 +102,10 @@ export class ChangeReplica implements LocalState {
     this.revision = revision;
     this.misfit = context.findMisfit(head);
     this.code = code.versionFor(head.shape);
-    this.newFields =
-      this.misfit === null ? code.fieldsOf(this.code).filter(({ id }) => !log.state.fields.has(id)) : [];
     this.age = { ms: log.state.ledger.nowMs, atMs: coordinator.clock.now() };
     this.migrations = new MigrationQueue(
       { isRunning: () => !serving.aborted, nextIteration: () => keys.nextIteration() },
-      { migrationTo: (machine) => log.state.migrationTo(head.shape, machine, this.newFields) },
+      { migrationTo: (machine) => this.migrationTo(machine) },
       coordinator.clock,
     );
   }
@@ -218,6 +219,7 @@ export class ChangeReplica implements LocalState {
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
       isFull: this.head.checkpoint.stateBytes > stateBytesMax,
       ...context.memory,
+      isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),
     });
     for (const { name, bytes } of commands) {
       const { changes, outcome, input } = batch.add(bytes);
@@ -251,6 +253,31 @@ export class ChangeReplica implements LocalState {
     if (this.sinceCheckpoint("freedBytes") > Math.max(logBytesMin, bytes) / 16) return heapBytes;
     const grownBytes = this.sinceCheckpoint("heapBytes");
     return grownBytes > Math.max(logBytesMin, heapBytes / 16, bytes / 16) ? grownBytes : 0;
+  }
+
+  private findFields(): void {
+    const { context, code, log } = this;
+    if (this.misfit !== null) return;
+    const { added, doubtful } = findNewFields(context.code.fieldsOf(code), log.state.fields);
+    this.newFields = added;
+    const names = doubtful.slice(0, 5).map(({ path }) => path.join("."));
+    if (names.length > 0)
+      context.warn(
+        "fields",
+        `the stored state of ${context.subject} does not get ${names.join(", ")} from its initial state, because that object has also lost a key; to rename or replace a nested field, add a version with migrate`,
+      );
+  }
+
+  /** The migrated copy is not charged, because it is brief. */
+  private migrationTo(machine: MachineVersion): Migration {
+    const { context, log, head } = this;
+    if (context.canLoad(2 * this.stateHeapBytes + this.ledger.heapBytes))
+      return log.state.migrationTo(head.shape, machine, this.newFields);
+    throw new ClientError(
+      "too-large",
+      `${context.subject} has no memory for the migrated copy of its state, which reads and the activation of version ${machine.version} need`,
+      { remedy: "raise Node's --max-old-space-size, or roll the deploy back and remove data" },
+    );
   }
 
   private sinceCheckpoint(total: keyof LogTotals): number {

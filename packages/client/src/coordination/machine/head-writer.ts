@@ -165,6 +165,7 @@ export class HeadWriter {
       id,
       identity: code.identity,
       shape: code.shapeOf(version),
+      hasMigrate: code.shapeOf(version) > code.oldest.version,
       version,
       checkpoint,
     };

@@ -4,6 +4,7 @@
  */
 
 import type { Compare } from "@quorate/etcd-api";
+import { isError } from "@quorate/foundation";
 import {
   applyBatch,
   type CommandLedger,
@@ -51,6 +52,8 @@ export class InputReplica implements LocalState {
   readonly misfit = null;
   readonly isLogFull = false;
   readonly isEntryDue = false;
+  /** The first error of a logged command that looks like a mistake of this process, and not like a rejection. */
+  doubtfulFailure: Error | null = null;
   head: InputHead;
   position: number;
   private readonly context: MachineContext;
@@ -244,6 +247,8 @@ export class InputReplica implements LocalState {
 
   /** Such a command has probably taken effect on other replicas, and a checkpoint of this one would drop it for good. */
   private checkFailure(thrown: unknown): void {
+    if (isError(thrown) && ["TypeError", "ReferenceError"].includes(thrown.name))
+      this.doubtfulFailure ??= thrown;
     if (thrown instanceof ReferenceError && thrown.message.endsWith("before initialization"))
       throw this.context.keys.stoppedError(
         `a command from its log of release 0.7.0 fails now: ${thrown.message}`,

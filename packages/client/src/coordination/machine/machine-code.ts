@@ -4,7 +4,7 @@
 
 import { copyValue, type Field, fieldsOf, Migration, stepSizeMax } from "@quorate/machine";
 import { type MachineVersion, versionsOf } from "@quorate/machine/define";
-import { identityOf, listsField } from "@quorate/machine/identity";
+import { identityOf, mayHaveField } from "@quorate/machine/identity";
 
 /** See the top of this file. */
 export class MachineCode {
@@ -55,7 +55,7 @@ export class MachineCode {
   /** The fields that a state of format 1 counts as having had. Only the identity in its head shows that one is new. */
   formerFieldsOf(code: MachineVersion, identity: string): readonly Field[] {
     return this.fieldsOf(code).filter(
-      ({ path: [first = ""] }) => !Object.hasOwn(this.initial, first) || listsField(identity, first),
+      ({ path: [first = ""] }) => !Object.hasOwn(this.initial, first) || mayHaveField(identity, first),
     );
   }
 }

@@ -17,7 +17,7 @@ import { type MachineHead, shapeOf } from "./machine-layout.ts";
 /** How often a replica checks that its watches work. */
 export const probeEveryMs = 5_000;
 
-/** A state stops growing this share before the budget for data, so that maps can still be written. One command may take that share too. */
+/** A state stops growing this share before the budget for data, so that maps can still be written. The last command may take half of it. */
 const marginShare = 1 / 16;
 /** A proposer with a larger heap can go on, and stops this replica at this share beyond its budget. */
 const overdraftShare = 0.5;
@@ -107,6 +107,17 @@ export class MachineContext {
         "deploy the newer code, because a migration cannot be rolled back",
         "wrong-version",
       );
+    if (
+      head.format === 2 &&
+      head.hasMigrate === true &&
+      oldest.version < head.shape &&
+      this.code.shapeOf(head.shape) < head.shape
+    )
+      return this.keys.stoppedError(
+        `version ${head.shape} is active with a migrate, which this code's version ${head.shape} lacks`,
+        "deploy the code that has it, because a migration cannot be rolled back",
+        "wrong-version",
+      );
     if (head.version >= oldest.version) return null;
     return this.keys.stoppedError(
       `version ${head.version} is active, but this code begins at version ${oldest.version}`,
@@ -118,7 +129,7 @@ export class MachineContext {
   /** How much more memory the state and the IDs may take, and what one command may take beyond that. */
   get memory(): { readonly roomBytes: number; readonly spareBytes: number } {
     const { roomBytes, limitBytes } = this.coordinator.dataBudget;
-    return { roomBytes: roomBytes - marginShare * limitBytes, spareBytes: 2 * marginShare * limitBytes };
+    return { roomBytes: roomBytes - marginShare * limitBytes, spareBytes: (marginShare * limitBytes) / 2 };
   }
 
   /** Whether the state and the IDs may take so much of the memory budget. */

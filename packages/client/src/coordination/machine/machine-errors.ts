@@ -5,7 +5,7 @@
 import { changesBytesMax, type MachineOutcome, resultBytesMax, reviveError } from "@quorate/machine";
 import { ClientError } from "../../client-error.ts";
 import type { MachineContext } from "./machine-context.ts";
-import { type ReplicaRecord, stateBytesMax } from "./machine-layout.ts";
+import { describeLag, type ReplicaRecord, stateBytesMax } from "./machine-layout.ts";
 
 const mebibytes = (bytes: number): string => `${bytes / 2 ** 20} MiB`;
 
@@ -14,10 +14,11 @@ export const activateRemedy =
 
 /** What keeps this code's version from becoming active at a request; null if nothing is known to. */
 export function findLagging({ code }: MachineContext, replicas: readonly ReplicaRecord[]): string | null {
-  const lagging = replicas.filter(({ version }) => version < code.migratesTo);
-  return lagging.length === 0
-    ? null
-    : lagging.map((one) => `replica ${one.replica} has version ${one.version}`).join("; ");
+  const reasons = replicas.flatMap((one) => {
+    const lag = describeLag(one, code.migratesTo);
+    return lag === null ? [] : `replica ${one.replica} ${lag}`;
+  });
+  return reasons.length === 0 ? null : reasons.join("; ");
 }
 
 /** The error for something that needs this code's version, such as "the command pay". */
@@ -79,6 +80,11 @@ export function outcomeError(
       return tooLarge(
         `the changes of ${name} exceed ${mebibytes(changesBytesMax)}`,
         "split it into several commands",
+      );
+    case "many-changes":
+      return tooLarge(
+        `${name} changes too many objects at once for this heap, so it has changed nothing`,
+        "split it into several commands, or raise Node's --max-old-space-size",
       );
     case "ids-full":
       return idsFullError(context);

@@ -77,6 +77,8 @@ export type ChangeHead = CommonHead & {
   readonly format: 2;
   /** The state has the shape of the versions from `shape` to `version`, and of later ones up to the next `migrate`. */
   readonly shape: number;
+  /** Whether the version `shape` is known to have a `migrate`. */
+  readonly hasMigrate?: boolean;
   readonly version: number;
   /** `tip` names its last entry, and `nowMs` and `totals` are those after that entry. */
   readonly checkpoint: Checkpoint & {
@@ -124,6 +126,12 @@ export type ActivationRequest = { readonly version: number; readonly failure?: s
 
 /** `holder` is the ID in the key of a replica's record. Writers behind it delete the turn if it has been first for `patienceMs`. */
 export type TurnRecord = { readonly holder: string; readonly patienceMs: number };
+
+/** Why a replica keeps the `migrate` of a version from running; null if it does not. */
+export function describeLag({ version, migratesTo }: ReplicaRecord, shape: number): string | null {
+  if (migratesTo >= shape) return null;
+  return version < shape ? `has version ${version}` : `has version ${shape} without its migrate`;
+}
 
 export function entryName(position: number, proposer: string, serial: number): string {
   return `${positionPrefix(position)}-${proposer}-${serial}`;

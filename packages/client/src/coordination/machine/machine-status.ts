@@ -7,6 +7,7 @@
 import { unescapeName } from "../key-layout.ts";
 import {
   checkpointPosition,
+  describeLag,
   endOf,
   type MachineHead,
   machineKeys,
@@ -171,12 +172,12 @@ function* stateProblems(
 function* codeProblems(head: MachineHead, serving: readonly RunningRecord[]): Generator<MachineProblem> {
   const waiting = Math.max(...serving.map(({ migratesTo }) => migratesTo));
   if (waiting <= shapeOf(head)) return;
-  const lagging = serving.filter(({ version }) => version < waiting);
-  for (const { replica, version } of lagging)
+  const lagging = serving.filter((one) => describeLag(one, waiting) !== null);
+  for (const one of lagging)
     yield warning(
       "holds-version-back",
-      `has version ${version}, so version ${waiting} cannot become active`,
-      replica,
+      `${describeLag(one, waiting)}, so version ${waiting} cannot become active`,
+      one.replica,
     );
   const failing = serving.filter(({ migrationFailure }) => typeof migrationFailure === "string");
   for (const { replica, migrationFailure } of failing)

@@ -23,6 +23,7 @@ import { MachineKeys } from "./machine-keys.ts";
 import {
   type ActivationRequest,
   checkpointPosition,
+  describeLag,
   type MachineHead,
   machineKeys,
   positionAt,
@@ -177,9 +178,9 @@ export class MachineTools {
   /** That of the oldest running code. Throws if the replicas' records show that a request would fail. */
   private versionToRequest(overview: Overview, shape: number): number {
     const serving = this.servingOf(overview, this.parse(overview.head));
-    const lagging = serving.filter(({ version }) => version < shape);
+    const lagging = serving.filter((one) => describeLag(one, shape) !== null);
     if (lagging.length === 0) return Math.min(...serving.map(({ version }) => version));
-    const reasons = lagging.map(({ replica, version }) => `replica ${replica} has version ${version}`);
+    const reasons = lagging.map((one) => `replica ${one.replica} ${describeLag(one, shape)}`);
     throw this.failure(
       `cannot activate version ${shape}: ${reasons.join(", ")}`,
       `try again when the deploy is complete; ${crashNote}`,

@@ -5,7 +5,7 @@
 
 import { pause } from "@quorate/foundation";
 import { retryDelayMs } from "../../backoff.ts";
-import { isUnreachable, toClientError } from "../../client-error.ts";
+import { ClientError, isUnreachable, toClientError } from "../../client-error.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { op } from "../../keys/operation.ts";
 import { compare } from "../../keys/txn.ts";
@@ -33,6 +33,7 @@ export class Maintainer {
   private failures = 0;
   /** Commands wait during each attempt, so one that has found the heap too small is repeated only on request. */
   private mayConvert = true;
+  private hasReportedReplay = false;
 
   constructor(deps: ActivationDeps) {
     this.deps = deps;
@@ -100,12 +101,17 @@ export class Maintainer {
           () => headWriter.trim(state),
         );
     const urgent = this.findUrgentTask(state);
-    if (urgent !== null || !(state instanceof InputReplica) || replicas.hasFormer || !state.isCheckpointDue)
+    if (
+      urgent !== null ||
+      !(state instanceof InputReplica) ||
+      !this.mayStore(state) ||
+      !state.isCheckpointDue
+    )
       return urgent;
     return () =>
       this.afterSilence(
         state,
-        () => !replicas.hasFormer,
+        () => this.mayStore(state),
         () => this.activation.trimInputs(state),
       );
   }
@@ -114,7 +120,7 @@ export class Maintainer {
     const { context, replicas, proposer, headWriter } = this.deps;
     if (replicas.lease === null) return null;
     if (state instanceof InputReplica)
-      return context.coordinator.memberReleases === "current" && !replicas.hasFormer && this.mayConvert
+      return context.coordinator.memberReleases === "current" && this.mayStore(state) && this.mayConvert
         ? () => this.convert(state)
         : null;
     if (state instanceof ChangeReplica && state.misfit === null && this.versioned !== state) {
@@ -128,6 +134,19 @@ export class Maintainer {
       this.versioned = state;
     }
     return state.isEntryDue && !state.isLogFull ? () => proposer.proposeNothing().then(() => true) : null;
+  }
+
+  /** A checkpoint would make a wrong replay permanent, so only an activation stores a state whose replay is in doubt. */
+  private mayStore(state: InputReplica): boolean {
+    const { context, replicas } = this.deps;
+    const cause = state.doubtfulFailure;
+    if (replicas.hasFormer) return false;
+    if (cause === null || this.hasReportedReplay) return cause === null;
+    this.hasReportedReplay = true;
+    const problem = `${context.subject} is not converted, because a command from its log of release 0.7.0 throws here: ${String(cause)}`;
+    const remedy = `if that command had taken effect, its data are missing now: set up all that it uses before the machine is opened, and restart; otherwise run "quorate machine activate"`;
+    context.report(new ClientError("failed-precondition", problem, { remedy, cause }));
+    return false;
   }
 
   private async convert(state: InputReplica): Promise<boolean> {
