@@ -137,7 +137,7 @@ export class ChangeBatch {
     const transaction = new Transaction(this.draft, isShort, (changes) => {
       isOverrun ||= this.options.isHeapLow?.(changes * changeHeapBytes) === true;
       if (isOverrun) throw new RangeError("the command has changed too many objects for the heap");
-    });
+    }).trackOrigins();
     try {
       const result = insideCommand(() =>
         transaction.run((state) =>
@@ -186,7 +186,7 @@ export function queryWithFields<Result>(
 
 function fill(draft: Draft, fields: readonly Field[]): ChangeRecord | null {
   if (fields.length === 0) return null;
-  const transaction = new Transaction(draft, false);
+  const transaction = new Transaction(draft, false).trackOrigins();
   try {
     transaction.run((state: object) => fillFields(state, fields));
     return recordChanges(transaction, Number.POSITIVE_INFINITY);

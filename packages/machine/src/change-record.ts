@@ -17,7 +17,7 @@ import { ByteWriter, noBytes } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { type BeforeChange, ChangeKind, entryOf, performChange } from "./change.ts";
 import { entryHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
-import { namedValueOf, type Transaction } from "./transaction.ts";
+import { namedValueOf, type Origin, type Transaction } from "./transaction.ts";
 import { Decoder, Encoder, readPrimitive, writePrimitive } from "./value-codec.ts";
 import type { View } from "./view.ts";
 
@@ -34,14 +34,18 @@ export type ChangeRecord = {
 
 const noChanges: ChangeRecord = { bytes: noBytes, heapBytes: 0, settle: () => undefined };
 
-/** Encodes what a transaction has changed. Returns null if that exceeds `bytesMax`. @throws UnsupportedValueError */
+/** Encodes what a transaction has changed; it must have tracked origins. Returns null if that exceeds `bytesMax`. @throws UnsupportedValueError */
 export function recordChanges(transaction: Transaction, bytesMax: number): ChangeRecord | null {
   const changes = transaction.finish();
   if (changes.length === 0) return noChanges;
-  const found: View[] = [];
+  /** By slot, from 1. */
+  const found: Origin[] = [];
   const slotOf = (view: View): number => {
-    for (let next: View | null = view; next?.slot === -1; next = next.parent)
-      next.slot = next.parent === null ? 0 : found.push(next);
+    for (let next: View | null = view; next?.slot === -1;) {
+      const origin = transaction.originOf(next);
+      next.slot = origin.parent === null ? 0 : found.push(origin);
+      next = origin.parent;
+    }
     return view.slot;
   };
   const keptAt = (value: object): number | undefined => {
@@ -64,9 +68,9 @@ export function recordChanges(transaction: Transaction, bytesMax: number): Chang
   const unwritten = found.toSorted((one, other) => other.number - one.number);
   const writeFindsUpTo = (position: number): void => {
     while ((unwritten.at(-1)?.foundAfter ?? Number.POSITIVE_INFINITY) <= position) {
-      const { parent, key, slot } = unwritten.pop() as View;
+      const { parent, key, view } = unwritten.pop() as Origin;
       writePrimitive(writer.u8(findKind).varint((parent as View).slot), key);
-      writer.varint(slot);
+      writer.varint(view.slot);
     }
   };
   for (const change of changes) {
@@ -85,7 +89,7 @@ export function recordChanges(transaction: Transaction, bytesMax: number): Chang
   const settle = (): void => {
     if (adding.length === 0) return;
     const reader = new ByteReader(objects.view());
-    const slots = [transaction.state, ...found.map(({ target }) => target)];
+    const slots = [transaction.state, ...found.map(({ view }) => view.target)];
     const copies = new Decoder(reader, slots).readAll(reader.varint());
     for (const [at, change] of adding.entries()) change.value = copies[at];
   };

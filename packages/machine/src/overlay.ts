@@ -75,12 +75,13 @@ export class KeyedOverlay {
     };
   }
 
-  /** Like the iterator of a map, it follows changes. */
-  *keys(): Generator<unknown, undefined, undefined> {
+  /** Like the iterator of a map, it follows changes. It skips so many of the container's own keys. */
+  *keys(skipped = 0): Generator<unknown, undefined, undefined> {
     const { base } = this;
     this.known ??= { keys: [], rest: isCollection(base) ? base.keys() : Object.keys(base).values() };
     const { keys, rest } = this.known;
-    for (let at = this.firstKnown; !this.isCleared; at++) {
+    while (keys.length < skipped) keys.push(rest.next().value);
+    for (let at = Math.max(skipped, this.firstKnown); !this.isCleared; at++) {
       if (at === keys.length) {
         const next = rest.next();
         if (next.done === true) break;

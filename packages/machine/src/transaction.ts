@@ -39,7 +39,7 @@ export function runCommand<Result>(
     const changes = transaction.finish();
     const kept: object[] = [];
     const keptAt = (value: object): number | undefined =>
-      transaction.viewOf(value) === undefined ? undefined : kept.push(value) - 1;
+      transaction.isOld(value) ? kept.push(value) - 1 : undefined;
     const adding = changes.filter((change) => change.addsObject);
     const copies =
       adding.length === 0 ? [] : copyValues(adding.map(namedValueOf), { ...rules, keptAt }, kept);
@@ -79,6 +79,15 @@ export function draftOf(state: object): Draft {
 export function namedValueOf({ key, value }: Change): NamedValue {
   return [`the state at …${describeKey(key)}`, value];
 }
+
+/** `foundAfter` counts the changes before, and `number` the objects. */
+export type Origin = {
+  readonly view: View;
+  readonly parent: View | null;
+  readonly key: unknown;
+  readonly foundAfter: number;
+  readonly number: number;
+};
 
 /** One function's work on a draft. Transactions must be closed in the reverse order of their creation. */
 export class Transaction {
@@ -133,13 +142,30 @@ export class Transaction {
 
   /** The function's view of an (unwrapped) object; undefined if the function has created the object. */
   viewOf(value: object): View | undefined {
-    return this.journal.views.get(value);
+    return this.journal.viewOf(value);
+  }
+
+  /** Where the function has first found an object. Needs {@link trackOrigins}. The state itself has no parent. */
+  originOf(view: View): Origin {
+    const { handles, origins } = this.journal;
+    const number = handles.numberOf(view.target) as number;
+    const [parent, key, foundAfter] = origins?.slice(3 * number, 3 * number + 3) as [
+      object | null,
+      unknown,
+      number,
+    ];
+    return { view, parent: parent && (this.viewOf(parent) as View), key, foundAfter, number };
+  }
+
+  /** Call it before {@link run}. */
+  trackOrigins(): this {
+    this.journal.origins = [];
+    return this;
   }
 
   growth(): Changes {
     const { inserted = [], removed = [] } = this.journal.growth ?? {};
-    const isOld = (value: object): boolean => this.viewOf(value) !== undefined;
-    return { inserted, removed, unwrap: this.unwrap, changed: this.changed, isOld };
+    return { inserted, removed, unwrap: this.unwrap, changed: this.changed, isOld: this.isOld };
   }
 
   /** Takes the changes out of the draft. */
@@ -173,6 +199,9 @@ export class Transaction {
     leaves.set(target, copyLeaf(copy));
     this.journal.record(change, () => leaves.set(target, before));
   }
+
+  /** Whether an (unwrapped) object was in the state before. */
+  readonly isOld = (value: object): boolean => this.journal.handles.numberOf(value) !== undefined;
 
   private readonly unwrap = (value: object): object => this.journal.viewBehind(value)?.target ?? value;
 

@@ -27,14 +27,20 @@ export type Draft = {
 let probed: View | null = null;
 
 const changesPerCheck = 2048;
+/** In a scan, a view of each object would take most of the time. Further objects get one only when a trap needs it. */
+const eagerViewsMax = 512;
 
 let openJournals = 0;
 
 /** What one function has seen and changed. */
 export class Journal {
   readonly draft: Draft;
-  /** A query inside another transaction must leave that one's fields alone. */
-  readonly views = new ObjectTable<View>(openJournals++ === 0 ? "view" : null);
+  /** What the function has got for each object. A query inside another transaction must leave that one's fields alone. */
+  readonly handles = new ObjectTable<object>(openJournals++ === 0 ? "view" : null);
+  /** For each of them: the object in which the function has found it, its key there, and the number of changes before that. */
+  origins: unknown[] | null = null;
+  private readonly views = new Map<object, View>();
+  private scanHandler: ProxyHandler<object> | null = null;
   readonly changes: Change<View>[] = [];
   /** Null if the draft had no changes before, so that emptying it is the undo. */
   readonly undoSteps: Undo[] | null;
@@ -55,18 +61,33 @@ export class Journal {
   }
 
   /** What the function gets for an entry of a container. */
-  wrap(entry: unknown, parent: View | null, key: unknown): unknown {
+  wrap(entry: unknown, parent: object | null, key: unknown): unknown {
     if (typeof entry !== "object" || entry === null) return entry;
-    const value = valueOf(entry);
-    if (entry instanceof Change && entry.owner === this && entry.stored === null) return value;
-    if (typeof value !== "object" || value === null) return value;
-    this.checkOpen();
-    let view = this.views.get(value);
-    if (view === undefined) {
-      view = new View(this, value, parent, key);
-      this.views.add(value, view);
+    let value = entry;
+    if (this.draft.overlays.size > 0 && entry instanceof Change) {
+      const isOwn = entry.owner === this && entry.stored === null;
+      if (isOwn || typeof entry.value !== "object" || entry.value === null) return entry.value;
+      ({ value } = entry as { readonly value: object });
     }
-    return view.handle;
+    this.checkOpen();
+    let handle = this.handles.get(value);
+    if (handle !== undefined) return handle;
+    if (this.handles.size < eagerViewsMax || isLeaf(value)) {
+      const view = new View(this, value, null);
+      this.views.set(value, view);
+      ({ handle } = view);
+    } else handle = new Proxy(value, (this.scanHandler ??= scanHandlerOf(this)));
+    this.handles.add(value, handle);
+    this.origins?.push(parent, key, this.changes.length);
+    return handle;
+  }
+
+  /** The view of an object of the state; undefined if the function has not seen it, or has created it. */
+  viewOf(target: object): View | undefined {
+    let view = this.views.get(target);
+    const handle = view === undefined ? this.handles.get(target) : undefined;
+    if (handle !== undefined) this.views.set(target, (view = new View(this, target, handle)));
+    return view;
   }
 
   /** Reverses {@link wrap}. */
@@ -112,31 +133,53 @@ const inspectable = {
 const objectShell = Object.create(inspectable) as object;
 const arrayShell = Object.setPrototypeOf([], inspectable) as object;
 
+/** The handler that the proxies without a view share. Their targets are the objects themselves. */
+function scanHandlerOf(journal: Journal): ProxyHandler<object> {
+  const { overlays } = journal.draft;
+  const viewOf = (target: object): View => journal.viewOf(target) as View;
+  return {
+    get(target, key) {
+      journal.checkOpen();
+      const isUnchanged = overlays.size === 0 || !overlays.has(target);
+      const value = isUnchanged ? dataOf(target, key) : absent;
+      return value === absent ? viewOf(target).get(target, key) : journal.wrap(value, target, key);
+    },
+    has: (target, key) => viewOf(target).has(target, key),
+    ownKeys: (target) => viewOf(target).ownKeys(),
+    getOwnPropertyDescriptor: (target, key) => viewOf(target).getOwnPropertyDescriptor(target, key),
+    set: (target, key, value) => viewOf(target).set(target, key, value),
+    deleteProperty: (target, key) => viewOf(target).deleteProperty(target, key),
+    isExtensible: (target) => viewOf(target).isExtensible(),
+    defineProperty: (target) => viewOf(target).defineProperty(),
+    setPrototypeOf: (target) => viewOf(target).setPrototypeOf(),
+    preventExtensions: (target) => viewOf(target).preventExtensions(),
+  };
+}
+
+/** Most reads are of data. Besides `__proto__` and `size`, the prototypes have only functions under string keys. */
+function dataOf(target: object, key: string | symbol): unknown {
+  if (typeof key !== "string" || key === "__proto__") return absent;
+  const value = (target as Record<string, unknown>)[key];
+  return typeof value === "function" ? absent : value;
+}
+
 /** One object of the state, as one function sees it. */
 export class View implements ProxyHandler<object> {
   readonly journal: Journal;
   readonly target: object;
   /** The function's proxy, or its copy of a date or bytes. */
   readonly handle: object;
-  /** Where the function has found the object, and after how many changes and other objects. The state itself has no parent. */
-  readonly parent: View | null;
-  readonly key: unknown;
-  readonly foundAfter: number;
-  readonly number: number;
   /** For `change-record.ts`. */
   slot = -1;
   private overlay: KeyedOverlay | ArrayOverlay | undefined;
 
-  constructor(journal: Journal, target: object, parent: View | null, key: unknown) {
+  constructor(journal: Journal, target: object, handle: object | null) {
     const { overlays, leaves } = journal.draft;
     this.journal = journal;
     this.target = target;
-    this.parent = parent;
-    this.key = key;
-    this.foundAfter = journal.changes.length;
-    this.number = journal.views.size;
     this.overlay = overlays.size === 0 ? undefined : overlays.get(target);
-    if (isLeaf(target)) {
+    if (handle !== null) this.handle = handle;
+    else if (isLeaf(target)) {
       const copy = copyLeaf(leaves.get(target) ?? target);
       (journal.leaves ??= new Map()).set(copy, this);
       this.handle = copy;
@@ -158,14 +201,11 @@ export class View implements ProxyHandler<object> {
   get(_: object, key: string | symbol): unknown {
     const { target, journal, overlay } = this;
     journal.checkOpen();
-    // Most reads are of data. Besides `__proto__` and `size`, the prototypes have only functions under string keys.
-    if (overlay === undefined && typeof key === "string" && key !== "__proto__") {
-      const value = (target as Record<string, unknown>)[key];
-      if (typeof value !== "function") return journal.wrap(value, this, key);
-    }
+    const value = overlay === undefined ? dataOf(target, key) : absent;
+    if (value !== absent) return journal.wrap(value, target, key);
     if (isCollection(target)) return this.memberOfCollection(key);
     const entry = this.property(key);
-    if (entry !== absent) return journal.wrap(entry, this, key);
+    if (entry !== absent) return journal.wrap(entry, this.target, key);
     if (Array.isArray(target) && (key === "shift" || key === "unshift" || key === "splice"))
       return (...args: unknown[]) => this.moveElements(key, args);
     const prototype = Reflect.getPrototypeOf(target);
@@ -193,7 +233,7 @@ export class View implements ProxyHandler<object> {
     if (entry === absent) return undefined;
     const isData = key !== "length" || !Array.isArray(this.target);
     return {
-      value: this.journal.wrap(entry, this, key),
+      value: this.journal.wrap(entry, this.target, key),
       writable: true,
       enumerable: isData,
       configurable: isData,
@@ -370,7 +410,7 @@ export class View implements ProxyHandler<object> {
     const { target, handle } = this;
     switch (name) {
       case "size":
-        return this.keyed().size;
+        return this.overlay === undefined ? (target as Set<unknown>).size : this.keyed().size;
       case "has":
         return (key: unknown) => this.entry(key) !== absent;
       case "delete":
@@ -378,16 +418,17 @@ export class View implements ProxyHandler<object> {
       case "clear":
         return () => this.clear();
       case "keys":
-        return () => this.iterate((key) => key);
+        return () => this.iterate("keys");
       case "values":
-        return () => this.iterate((key) => this.valueAt(key));
+        return () => this.iterate("values");
       case "entries":
-        return () => this.iterate((key) => [key, this.valueAt(key)]);
+        return () => this.iterate("entries");
       case Symbol.iterator:
         return this.memberOfCollection(target instanceof Map ? "entries" : "values");
       case "forEach":
         return (visit: (value: unknown, key: unknown, whole: object) => void, self: unknown) => {
-          for (const key of this.keyed().keys()) visit.call(self, this.valueAt(key), key, handle);
+          for (const [key, value] of this.iterate("entries") as Iterable<[unknown, unknown]>)
+            visit.call(self, value, key, handle);
         };
       case Symbol.toStringTag:
       case "constructor":
@@ -437,17 +478,30 @@ export class View implements ProxyHandler<object> {
   private valueAt(key: unknown): unknown {
     if (this.target instanceof Set) return key;
     const entry = this.entry(key);
-    return entry === absent ? undefined : this.journal.wrap(entry, this, key);
+    return entry === absent ? undefined : this.journal.wrap(entry, this.target, key);
   }
 
   /** Like the iterator of a map, and unlike a generator, the result can be used further after a loop has left it. */
-  private iterate(elementOf: (key: unknown) => unknown): object {
-    const keys = this.keyed().keys();
+  private iterate(kind: "keys" | "values" | "entries"): object {
+    const { target, journal } = this;
+    const isMap = target instanceof Map;
+    // The collection's own iterators are several times as fast, and serve until its first change.
+    const [ownKeys, ownValues] = [(target as Set<unknown>).keys(), (target as Set<unknown>).values()];
+    let count = 0;
+    let keys: Iterator<unknown, undefined> | null = null;
     const iterator = Object.create(iteratorPrototype) as Iterator<unknown>;
     iterator.next = () => {
-      const next = keys.next();
-      if (next.done !== true) next.value = elementOf(next.value);
-      return next;
+      if (keys === null && this.overlay !== undefined) keys = this.keyed().keys(count);
+      const { done, value: key } = (keys ?? ownKeys).next();
+      if (done === true) {
+        keys = [].values();
+        return { done, value: undefined };
+      }
+      count++;
+      if (kind === "keys") return { done: false, value: key };
+      const value =
+        keys === null && isMap ? journal.wrap(ownValues.next().value, this.target, key) : this.valueAt(key);
+      return { done: false, value: kind === "values" ? value : [key, value] };
     };
     return iterator;
   }
