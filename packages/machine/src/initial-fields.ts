@@ -27,38 +27,41 @@ export function fieldsOf(initial: object): readonly Field[] {
 }
 
 /**
- * The fields that a state has not been given. `{ [randomUUID()]: … }` has another key at each start, which is no new field. So where
- * an object has also lost a key, its new ones are `doubtful`, except for names at the top level.
+ * What the log must note for these fields. `{ [randomUUID()]: … }` has another key at each start, which is no new field. So where an
+ * object gains one key and loses another at once, the new one is `doubtful`, except for a name at the top level. A loss alone is noted as
+ * a field without a path, whose ID starts with a minus.
  */
 export function findNewFields(
   fields: readonly Field[],
   given: ReadonlySet<string>,
 ): { readonly added: readonly Field[]; readonly doubtful: readonly Field[] } {
   const [added, doubtful]: [Field[], Field[]] = [[], []];
-  if (fields.every(({ id }) => given.has(id))) return { added, doubtful };
-  const parentOf = (path: readonly string[]): string => JSON.stringify(path.slice(0, -1));
+  const parentOf = (id: string): string => JSON.stringify((JSON.parse(id) as string[]).slice(0, -1));
   const present = new Set(fields.map(({ id }) => id));
-  const shrunk = new Set(
-    [...given].filter((id) => !present.has(id)).map((id) => parentOf(JSON.parse(id) as string[])),
-  );
+  const lost = [...given].filter((id) => !present.has(id) && !id.startsWith("-") && !given.has(`-${id}`));
+  const shrunk = new Set(lost.map(parentOf));
   const skipped = new Set<string>();
   for (const field of fields) {
     const { id, path } = field;
     if (given.has(id)) continue;
-    const isName = /^[\p{L}_$][\p{L}\d_$]*$/u.test(path.at(-1) ?? "");
-    if (skipped.has(parentOf(path))) skipped.add(id);
-    else if (!shrunk.has(parentOf(path)) || (isName && path.length === 1)) added.push(field);
+    const isTopName = path.length === 1 && /^[\p{L}_$][\p{L}\d_$]*$/u.test(path[0] ?? "");
+    if (skipped.has(parentOf(id))) skipped.add(id);
+    else if (isTopName || !shrunk.has(parentOf(id))) added.push(field);
     else {
       skipped.add(id);
-      if (isName) doubtful.push(field);
+      doubtful.push(field);
     }
   }
+  const swapping = new Set(doubtful.map(({ id }) => parentOf(id)));
+  for (const id of lost)
+    if (!swapping.has(parentOf(id))) added.push({ id: `-${id}`, path: [], value: undefined });
   return { added, doubtful };
 }
 
 /** Sets those of the fields that the state lacks, where it has their parents. */
 export function fillFields(state: object, fields: readonly Field[]): void {
   for (const { path, value } of fields) {
+    if (path.length === 0) continue;
     let parent: unknown = state;
     for (const key of path.slice(0, -1))
       parent = hasField(parent, key) ? Reflect.get(parent as object, key) : null;

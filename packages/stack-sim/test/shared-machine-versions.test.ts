@@ -194,7 +194,11 @@ test("shared machine: keys that initial or migrate generate are not taken for ne
     let ids = 0;
     const define = () =>
       defineMachine({ initial: { cents: 0, admins: { [`id${++ids}`]: true } }, commands: {} }).upgrade({
-        migrate: ({ cents, admins }) => ({ admins, accounts: { [`id${++ids}`]: { cents } } }),
+        migrate: ({ cents, admins }) => ({
+          admins,
+          accounts: { [`id${++ids}`]: { cents } },
+          [`owner${ids}`]: cents,
+        }),
         commands: {},
       });
     const first = await (await client.machine("bank", define())).read((state) => state);
@@ -214,4 +218,15 @@ test("shared machine: code that has a version without its later migrate neither 
       code: "machine-stopped",
       message: /active with a migrate/,
     });
+  }));
+
+test("shared machine: a new field gets its value after an earlier deploy has removed another", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    let state: unknown;
+    for (const stock of [{ "sku-1": 1, "sku-2": 2 }, { "sku-1": 1 }, { "sku-1": 1, "sku-3": 3 }]) {
+      await using shop = await client.machine("shop", defineMachine({ initial: { stock }, commands: {} }));
+      state = await shop.read((all) => all.stock);
+    }
+    assert.deepEqual(state, { "sku-1": 1, "sku-2": 2, "sku-3": 3 });
   }));

@@ -264,7 +264,7 @@ export class ChangeReplica implements LocalState {
     if (names.length > 0)
       context.warn(
         "fields",
-        `the stored state of ${context.subject} does not get ${names.join(", ")} from its initial state, because that object has also lost a key; to rename or replace a nested field, add a version with migrate`,
+        `the stored state of ${context.subject} does not get ${names.join(", ")} from its initial state, because that object has lost a key in the same deploy; to replace a key, add a version with migrate`,
       );
   }
 

@@ -46,7 +46,11 @@ export class MachineCode {
   /** The fields of that state. A migration may reject a state that has no data yet. */
   fieldsOf(code: MachineVersion): readonly Field[] {
     try {
-      return fieldsOf(this.initialOf(code));
+      const fields = fieldsOf(this.initialOf(code));
+      if (this.shapeOf(code.version) === this.oldest.version) return fields;
+      // A key that `migrate` draws at random is no field.
+      const again = new Set(fieldsOf(this.initialOf(code)).map(({ id }) => id));
+      return fields.filter(({ id }) => again.has(id));
     } catch {
       return [];
     }
