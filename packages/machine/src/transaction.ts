@@ -149,7 +149,7 @@ export class Transaction {
   originOf(view: View): Origin {
     const { handles, origins } = this.journal;
     const number = handles.numberOf(view.target) as number;
-    const [parent, key, foundAfter] = origins?.slice(3 * number, 3 * number + 3) as [
+    const [parent, key, foundAfter] = (origins ?? []).slice(3 * number, 3 * number + 3) as [
       object | null,
       unknown,
       number,
