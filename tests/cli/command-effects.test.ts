@@ -19,7 +19,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { connect } from "@quorate/client";
+import { connect, defineMachine } from "@quorate/client";
 import { freePort, isInstalled, scratch, until } from "@quorate/testkit";
 import { quorate } from "@quorate/testkit/fixtures/processes";
 import { startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
@@ -434,6 +434,7 @@ describe("commands on a dedicated member", () => {
     await shell.ok(`snapshot save ${backup}`);
     await using client = await connect({ endpoints: shell.endpoints.split(",") });
     await client.schedule("a", "0 0 1 1 *", () => undefined).pause();
+    await client.machine("a", defineMachine({ initial: {}, commands: {} }));
     // Values for placeholders, and flags that keep a command's run short.
     const fill = async (command: string): Promise<string> =>
       command

@@ -210,6 +210,11 @@ test("seat booking: three processes keep each acknowledged order exactly once", 
     assert.equal((await replica.process.stop("SIGTERM")).code, 0, replica.process.output);
     await Promise.all([load.step(), replica.start(release)]);
   }
+  const trimmedBytes = async (): Promise<number> => {
+    const head = await quorate(["get", "/quorate/machine/seats/head", "--print-value-only"], at(0).dataDir);
+    return (JSON.parse(head) as { checkpoint: { totals: { logBytes: number } } }).checkpoint.totals.logBytes;
+  };
+  const trimmedBeforeMigration = await trimmedBytes();
   await quorate(["machine", "activate", "seats"], at(0).dataDir);
   await until(async () => (await readShow(at(0).url, showOf(load.counts.orders) - 1)).at(-1)?.version === 2);
   await load.step();
@@ -222,8 +227,7 @@ test("seat booking: three processes keep each acknowledged order exactly once", 
 
   await context.test(`after kills and a rolling upgrade under load`, async () => {
     assert.ok(repeats >= kills);
-    const head = await quorate(["get", "/quorate/machine/seats/head", "--print-value-only"], at(0).dataDir);
-    assert.ok((JSON.parse(head) as { epoch: number }).epoch > 1, "no checkpoint besides the migration");
+    assert.ok(trimmedBeforeMigration + (await trimmedBytes()) > 0, "no checkpoint besides the migration");
     assert.equal(await load.book(0, 1), load.seats.get(0));
     assert.equal(await checkSeats(deployment, orders, load.seats), orders);
   });

@@ -130,11 +130,12 @@ export class ChangeBatch {
   private run(name: string, input: unknown): Rejection | { outcome: Uint8Array; changes: Uint8Array | null } {
     const { code, firstIndex, nowMs, isFull } = this.options;
     const context: CommandContext = { index: firstIndex + this.commands.length, nowMs };
-    const isShort = isFull || this.roomBytes <= 0;
+    // Near the limit, a command that does not fit may still replace or remove as much as it adds.
+    const isNear = isFull || this.roomBytes <= 2 * this.options.spareBytes;
     this.unsettled?.settle();
     this.unsettled = null;
     let isOverrun = false;
-    const transaction = new Transaction(this.draft, isShort, (changes) => {
+    const transaction = new Transaction(this.draft, isNear, (changes) => {
       isOverrun ||= this.options.isHeapLow?.(changes * changeHeapBytes) === true;
       if (isOverrun) throw new RangeError("the command has changed too many objects for the heap");
     }).trackOrigins();
@@ -151,11 +152,12 @@ export class ChangeBatch {
       if (outcome.length > resultBytesMax) return "large-result";
       const record = recordChanges(transaction, changesBytesMax);
       if (record === null) return "large-changes";
-      const grown = isShort ? grownBytes(transaction.growth()) : null;
-      if (grown === null ? record.heapBytes > this.roomBytes + this.options.spareBytes : grown > 0)
-        return isFull ? "full" : "no-memory";
-      this.heapBytes += grown ?? record.heapBytes;
-      this.freedBytes -= grown ?? 0;
+      const grown = isNear ? grownBytes(transaction.growth()) : 1;
+      const fits =
+        !isFull && this.roomBytes > 0 && record.heapBytes <= this.roomBytes + this.options.spareBytes;
+      if (grown > 0 && !fits) return isFull ? "full" : "no-memory";
+      this.heapBytes += grown > 0 ? record.heapBytes : grown;
+      this.freedBytes -= Math.min(0, grown);
       this.unsettled = record;
       return { outcome: outcome.view(), changes: record.bytes };
     } catch (thrown) {

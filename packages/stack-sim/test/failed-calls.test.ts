@@ -8,8 +8,14 @@ import { dropped, withClients } from "./scripted-clients.ts";
 
 type Budget = { readonly usedBytes: number };
 
-const budgetOf = (client: Client): Budget =>
-  (Reflect.get(client, "coordinator") as { budget: Budget }).budget;
+const partsOf = (client: Client) =>
+  Reflect.get(client, "coordinator") as { budget: Budget; dataBudget: Budget };
+/** What work and data take together. */
+const budgetOf = (client: Client): Budget => ({
+  get usedBytes() {
+    return partsOf(client).budget.usedBytes + partsOf(client).dataBudget.usedBytes;
+  },
+});
 const deny = (): Promise<never> =>
   Promise.reject(statusError(RpcCode.permissionDenied, "etcdserver: permission denied", null));
 const times = <Result>(count: number, call: (at: number) => Promise<Result>) =>
@@ -30,9 +36,13 @@ const notes = defineMachine({
 
 /** Runs work while the client has a pool of its own, with this much room. */
 async function withRoom(client: Client, roomBytes: number, work: () => Promise<void>): Promise<void> {
-  const budget = budgetOf(client);
-  const pool = { limitBytes: budget.usedBytes + roomBytes, usedBytes: budget.usedBytes };
-  Reflect.set(budget, "pool", pool);
+  const { budget, dataBudget } = partsOf(client);
+  const pool = {
+    limitBytes: dataBudget.usedBytes + roomBytes,
+    work: budget.usedBytes,
+    data: dataBudget.usedBytes,
+  };
+  for (const part of [budget, dataBudget]) Reflect.set(part, "pool", pool);
   await work();
   pool.limitBytes = 2 ** 30;
 }
@@ -180,11 +190,17 @@ test("machine: at the budget, all replicas reject growth, and rewrites and remov
     ];
     const text = "x".repeat(50_000);
     await withRoom(client, 900_000, async () => {
-      for (let count = 0; count < 4; count++) await machine.propose("add", text, { id: `note${count}` });
+      for (let count = 0; count < 17; count++) await machine.propose("add", text, { id: `note${count}` });
       await assert.rejects(machine.propose("add", text), { code: "too-large", message: /memory budget/ });
-      await assert.rejects(machine.propose("clear", undefined, { id: "new" }), { code: "busy" });
+      // A few IDs fit on top, so that a command that frees memory may have one.
+      await machine.propose("replace", text, { id: "first" });
+      const useIds = async (): Promise<void> => {
+        for (let count = 0; count < 40; count++)
+          await machine.propose("replace", text, { id: `new${count}` });
+      };
+      await assert.rejects(useIds(), { code: "busy" });
       await machine.propose("replace", text);
-      assert.equal(await other.read(({ texts }) => texts.length), 4);
+      assert.equal(await other.read(({ texts }) => texts.length), 17);
       await machine.propose("clear");
       await machine.propose("add", text);
     });
