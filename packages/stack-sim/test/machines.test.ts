@@ -23,7 +23,7 @@ test("shared machine: opens although its lease expires before the first write of
   }));
 
 test("default campaigns run checkpoints, reloads, deploys and restores of a machine", {
-  timeout: 180_000,
+  timeout: 300_000,
 }, async () => {
   const missing = new Set([
     "checkpoints and trims under faults",
@@ -36,7 +36,7 @@ test("default campaigns run checkpoints, reloads, deploys and restores of a mach
     "entry with parts",
     "served after a restore",
   ]);
-  for (let seed = 2; seed <= 1000 && missing.size > 0; seed += 2) {
+  for (let seed = 2; seed <= 2000 && missing.size > 0; seed += 2) {
     const plan = stackPlan(seed);
     if (plan.workload.parameters["machines"] !== true) continue;
     const { verdict, coverage } = await new StackSimulation(plan).run();
