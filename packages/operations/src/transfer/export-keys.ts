@@ -14,7 +14,7 @@ import { messageOf } from "../text.ts";
 import { encryptedPrefixes, encryptRecords } from "./encrypted-records.ts";
 import { type ExportLine, type ExportRecord, formatLine } from "./export-format.ts";
 import { type KeyPage, readKeyPages } from "./key-pages.ts";
-import { formatProblem, MachineCensus } from "./machine-census.ts";
+import { formatProblem, MachineFinder } from "./machine-finder.ts";
 
 /** Options of {@link exportKeys}. Progress has the phase `export` and counts keys. */
 export type ExportOptions = OperationOptions & {
@@ -107,7 +107,7 @@ export async function writeExport(
 ): Promise<ExportResult> {
   const hash = createHash("sha256");
   const seenLeases = new Set<bigint>();
-  const census = new MachineCensus();
+  const finder = new MachineFinder();
   let keys = 0;
   let revision: number | null = null;
   for await (const page of pages) {
@@ -126,7 +126,7 @@ export async function writeExport(
         lines.push({ kind: "lease", id: record.lease, ttlSeconds: await secondsOf(record.lease) });
       }
       lines.push({ kind: "record", record });
-      census.note(record);
+      finder.note(record);
     }
     keys += page.records.length;
     const text = lines.map(formatLine).join("");
@@ -135,7 +135,7 @@ export async function writeExport(
     onProgress?.({ phase: "export", unit: "keys", done: keys, total: page.count });
   }
   await write(formatLine({ kind: "end", keys, sha256: hash.digest("hex") }));
-  for (const machine of census.machines()) if (machine.needsRevisions) onWarning?.(formatProblem(machine));
+  for (const machine of finder.machines()) if (machine.needsRevisions) onWarning?.(formatProblem(machine));
   return { keys, revision: revision ?? 0 };
 }
 

@@ -16,7 +16,7 @@ import { messageOf } from "../text.ts";
 import { type ExportHeader, type ExportLine, type ExportRecord, parseLine } from "./export-format.ts";
 import { grantedSeconds } from "./export-keys.ts";
 import { readKeyPages } from "./key-pages.ts";
-import { type FoundMachine, MachineCensus } from "./machine-census.ts";
+import { type FoundMachine, MachineFinder } from "./machine-finder.ts";
 
 /** Where an import reads from. */
 export type ImportSource = {
@@ -57,15 +57,15 @@ export async function openClusterSource(client: RpcClient, prefix: Uint8Array): 
       for await (const page of readKeyPages(client, range, revision)) yield page.kvs;
     },
     async machines(signal) {
-      const census = new MachineCensus();
+      const finder = new MachineFinder();
       for await (const page of readKeyPages(client, { ...range, keysOnly: true }, revision)) {
         signal.throwIfAborted();
-        for (const record of page.kvs) census.note(record);
+        for (const record of page.kvs) finder.note(record);
       }
-      for (const { key } of census.machines().flatMap(({ ends }) => ends))
+      for (const { key } of finder.machines().flatMap(({ ends }) => ends))
         for await (const page of readKeyPages(client, toWireRange({ key }), revision))
-          for (const record of page.kvs) census.note(record);
-      return census.machines();
+          for (const record of page.kvs) finder.note(record);
+      return finder.machines();
     },
     async close() {},
   };
@@ -133,7 +133,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
   const { path } = file;
   const hash = createHash("sha256");
   const leases = new Map<bigint, number>();
-  const census = new MachineCensus();
+  const finder = new MachineFinder();
   let header: ExportHeader | null = null;
   let all = 0;
   let wanted = 0;
@@ -162,7 +162,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
         all += 1;
         if (!startsWith(line.record.key, prefix)) continue;
         wanted += 1;
-        census.note(line.record);
+        finder.note(line.record);
       }
     }
   if (header === null || end === null || end.keys !== all) {
@@ -176,7 +176,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
       "invalid-input",
       `${path}: the content does not match the SHA-256 in the last line`,
     );
-  return { header, leases, keys: wanted, machines: census.machines() };
+  return { header, leases, keys: wanted, machines: finder.machines() };
 }
 
 type NumberedLine = { readonly line: ExportLine; readonly text: string; readonly number: number };

@@ -9,7 +9,7 @@ import { OperationError } from "../operation-error.ts";
 import { decryptRecords } from "./encrypted-records.ts";
 import type { ExportRecord } from "./export-format.ts";
 import type { ConflictMode } from "./import-writer.ts";
-import { type FoundMachine, formatProblem, splitMachineKey } from "./machine-census.ts";
+import { type FoundMachine, formatProblem, splitMachineKey } from "./machine-finder.ts";
 import { TargetReader } from "./target-reader.ts";
 
 /**

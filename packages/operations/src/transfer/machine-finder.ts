@@ -28,7 +28,7 @@ const machineKey = /^(.*\/machine\/[^/]+\/)(head$|pass$|tip$|(?:changes|checkpoi
 const epochKey = /^(?:log\/\d{10}\/|checkpoint\/(?!0{10})\d{10}-)/;
 
 /** Collects the machines of keys in any order. */
-export class MachineCensus {
+export class MachineFinder {
   private readonly seen = new Map<string, Seen>();
 
   note(record: ExportRecord): void {
