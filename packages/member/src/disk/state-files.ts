@@ -33,11 +33,12 @@ const ownName = /^(?:\d+|incoming|damaged-\d+\.\d+)$/;
 
 /** One open generation. Its methods must not overlap, except for reading a {@link snapshot}. */
 export class StateFiles {
-  /** The machine's own object. */
-  readonly state: unknown;
+  /** The machine's own object. {@link reopen} replaces it. */
+  state: unknown;
   private readonly home: StateHome;
   private readonly directory: string;
   private position: number;
+  private isOpen = true;
   /** The records in force, oldest first: by position, the clock of each that has rows, else null. */
   private readonly kept = new Map<number, number | null>();
 
@@ -69,9 +70,7 @@ export class StateFiles {
     const { disk, spec } = home;
     const dataDir = join(directory, "data");
     for (const path of [home.stateDir, dataDir, join(directory, "commits")]) await disk.createDirectory(path);
-    const { state, position } = await callMachine(spec, "open", async () => ({
-      ...(await spec.open(dataDir)),
-    }));
+    const { state, position } = await openMachine(spec, dataDir);
     const files = new StateFiles(home, directory, state, position);
     try {
       if (!Number.isSafeInteger(position) || position < 0)
@@ -192,10 +191,32 @@ export class StateFiles {
     await disk.syncDirectory(stateDir);
   }
 
+  /**
+   * Closes and opens the machine, which drops its changes since the last commit. No snapshot may be open.
+   * @throws DamageError if the machine does not return to the last commit; what the machine throws
+   */
+  async reopen(): Promise<void> {
+    await this.close();
+    const { state, position } = await openMachine(this.home.spec, join(this.directory, "data"));
+    this.state = state;
+    this.isOpen = true;
+    if (position !== this.position)
+      throw stateDamage(
+        `the state in ${this.directory} has position ${position} after close and open, but its last commit had ${this.position}: check that commit stores the position, and that open returns it`,
+      );
+  }
+
+  /** Safe to call twice. */
   async close(): Promise<void> {
+    if (!this.isOpen) return;
+    this.isOpen = false;
     const { spec } = this.home;
     await callMachine(spec, "close", () => spec.close(this.state));
   }
+}
+
+function openMachine(spec: AnySpec, dataDir: string): Promise<{ state: unknown; position: number }> {
+  return callMachine(spec, "open", async () => ({ ...(await spec.open(dataDir)) }));
 }
 
 /** Renames the closed state for repair `number`, and returns its new paths. An earlier repair's copy goes, because states are large. */
