@@ -190,6 +190,14 @@ function declareTrees(run: Run): void {
     assert.deepEqual(await disk.list(root), []);
   });
 
+  run("a tree is synced with its nested directories, and keeps its contents", async (disk, root) => {
+    await disk.createDirectory(`${root}/x/y`);
+    await put(disk, `${root}/x/y/a`, bytes(1, 2));
+    await disk.syncTree(`${root}/x`);
+    assert.deepEqual(await disk.list(`${root}/x/y`), ["a"]);
+    await rejects(disk.syncTree(`${root}/missing`), "not-found");
+  });
+
   run("a copy is independent of its source, and replaces nothing", async (disk, root) => {
     await disk.createDirectory(`${root}/x`);
     await put(disk, `${root}/a`, bytes(1, 2));

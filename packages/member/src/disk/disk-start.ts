@@ -3,7 +3,6 @@
  * sets it aside in the same way.
  */
 
-import { stat } from "node:fs/promises";
 import { definiteError } from "@quorate/foundation/member-error";
 import { diskIdentityOf } from "@quorate/machine/identity";
 import { asStorageError, DataDirectory, DataPaths, DiskError } from "@quorate/storage";
@@ -29,7 +28,9 @@ export async function startDiskMember(
   const { disk, clock } = host;
   const { dataDir } = settings;
   const { identityFile } = new DataPaths({ dataDir, walDir: dataDir });
-  if (await stat(identityFile).catch(() => null))
+  const foreign = await disk.open(identityFile, "read").catch(() => null);
+  await foreign?.close();
+  if (foreign !== null)
     throw definiteError(
       "refused",
       `${dataDir} has the data of another kind of machine; give a machine from defineDiskMachine an empty dataDir`,

@@ -18,7 +18,7 @@ import type { NewMember } from "../replica/roster.ts";
 import { readMemberIdentityOn } from "../stored-identity.ts";
 import { readBackup } from "./backup-file.ts";
 import { DiskRunner } from "./disk-runner.ts";
-import { type AnySpec, syncTree } from "./state-files.ts";
+import type { AnySpec } from "./state-files.ts";
 
 /** The only member of the new cluster. */
 type Founder = {
@@ -65,7 +65,7 @@ export async function rescueDiskMember(
     } finally {
       await lock.release();
     }
-    await syncTree(disk, draft.stateDir);
+    await disk.syncTree(draft.stateDir);
     const source = await LogStore.open(disk, logCopy, { identity: { ...stored, clusterId: former } });
     try {
       return await found(host, spec, settings, draft, (runner, log, self) =>

@@ -13,14 +13,13 @@
  * 3. A restore builds the next generation aside, and one rename puts it in force. The highest generation counts.
  */
 
-import { open, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { errorMessage, toError } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import { outcomeLifetimeMs } from "@quorate/machine";
 import type { DiskMachineSpec } from "@quorate/machine/define-disk";
-import { type HostDisk, keepDamaged } from "@quorate/storage";
+import { DiskError, type HostDisk, keepDamaged } from "@quorate/storage";
 import { type CommitRecord, decodeRecord, encodeRecord, stateDamage } from "./commit-record.ts";
 
 export type AnySpec = DiskMachineSpec<unknown, unknown, unknown>;
@@ -89,7 +88,8 @@ export class StateFiles {
 
   private async loadRecords(load: (record: CommitRecord) => void): Promise<void> {
     const { position } = this;
-    const present = (await readdir(join(this.directory, "commits"))).map(Number).filter(Number.isInteger);
+    const { disk } = this.home;
+    const present = (await disk.list(join(this.directory, "commits"))).map(Number).filter(Number.isInteger);
     const newest = present.reduce((one, other) => Math.max(one, other), 0);
     if (position !== newest && position !== newest - 1)
       throw stateDamage(
@@ -98,7 +98,7 @@ export class StateFiles {
     if (position === 0) return;
     const read = async (at: number): Promise<CommitRecord> => {
       if (!present.includes(at)) throw stateDamage(`${this.recordPath(at)} is missing`);
-      return decodeRecord(await readFile(this.recordPath(at)), this.recordPath(at));
+      return decodeRecord(await readFile(disk, this.recordPath(at)), this.recordPath(at));
     };
     const last = await read(position);
     for (const at of [...last.earlier, position]) {
@@ -123,25 +123,25 @@ export class StateFiles {
     for (const [at, nowMs] of this.kept)
       if (nowMs === null || fields.nowMs - nowMs > outcomeLifetimeMs) this.kept.delete(at);
     const record = { ...fields, position: this.position + 1, earlier: [...this.kept.keys()] };
-    await writeDurably(this.recordPath(record.position), encodeRecord(record));
+    await writeDurably(disk, this.recordPath(record.position), encodeRecord(record));
     await disk.syncDirectory(commits);
     await callMachine(spec, "commit", () => spec.commit(this.state, record.position));
     this.position = record.position;
     this.keep(record);
-    for (const name of await readdir(commits))
+    for (const name of await disk.list(commits))
       if (!this.kept.has(Number(name))) await disk.removeTree(this.recordPath(name));
   }
 
   /** Opens a stream of the last commit, for {@link receive}. No commit may begin before `close`. */
   async snapshot(): Promise<{ readonly chunks: AsyncIterable<Uint8Array>; close(): void }> {
-    const { spec } = this.home;
+    const { disk, spec } = this.home;
     const paths = [...this.kept.keys()].map((position) => this.recordPath(position));
     const own = await callMachine(spec, "snapshot", () => spec.snapshot(this.state));
     // Until the records are out, nobody listens. The error stays in the stream.
     if (own instanceof Readable) own.on("error", () => undefined);
     async function* chunks(): AsyncGenerator<Uint8Array> {
       for (const path of paths) {
-        const bytes = await readFile(path);
+        const bytes = await readFile(disk, path);
         decodeRecord(bytes, path);
         yield Buffer.concat([lengthOf(bytes.length), bytes]);
       }
@@ -169,7 +169,7 @@ export class StateFiles {
     for (let length: number; (length = (await readExactly(stream, 4)).readUInt32BE()) > 0;) {
       const bytes = await readExactly(stream, length);
       ({ position } = decodeRecord(bytes, "a commit record of the snapshot"));
-      await writeDurably(join(commits, String(position)), bytes);
+      await writeDurably(disk, join(commits, String(position)), bytes);
     }
     await callMachine(spec, "restore", () => spec.restore(dataDir, stream));
     if (!stream.readableEnded)
@@ -185,7 +185,7 @@ export class StateFiles {
       throw new Error(
         `the machine's snapshot has position ${files.position}, not ${position} of its last commit; check that commit stores the position, and that open returns it`,
       );
-    await syncTree(disk, incoming);
+    await disk.syncTree(incoming);
     const [latest = 0] = await generations(home);
     await disk.rename(incoming, join(stateDir, String(latest + 1)));
     await disk.syncDirectory(stateDir);
@@ -223,7 +223,7 @@ function openMachine(spec: AnySpec, dataDir: string): Promise<{ state: unknown; 
 export async function setStateAside(home: StateHome, number: number): Promise<readonly string[]> {
   const { disk, stateDir } = home;
   const names = (await generations(home)).map(String);
-  for (const name of await readdir(stateDir))
+  for (const name of await disk.list(stateDir))
     if (name.startsWith("damaged-") && names.length > 0) await disk.removeTree(join(stateDir, name));
   return names.length > 0 ? keepDamaged(disk, stateDir, names, number) : [];
 }
@@ -231,7 +231,7 @@ export async function setStateAside(home: StateHome, number: number): Promise<re
 /** Latest first. @throws MemberError `refused` for the files of something else */
 async function generations({ disk, stateDir }: StateHome): Promise<readonly number[]> {
   await disk.createDirectory(stateDir);
-  const names = await readdir(stateDir);
+  const names = await disk.list(stateDir);
   const foreign = names.find((name) => !ownName.test(name) && !name.startsWith("."));
   if (foreign !== undefined)
     throw definiteError(
@@ -262,22 +262,26 @@ export function machineError(spec: AnySpec, method: string, cause: unknown): Err
   return spec.isDamage?.(toError(cause)) === true ? stateDamage(message) : new Error(message, { cause });
 }
 
-/** Syncs every file. None may be open, because closing a file drops the locks that this process has on it. */
-export async function syncTree(disk: HostDisk, directory: string): Promise<void> {
-  for (const entry of await readdir(directory, { withFileTypes: true })) {
-    const path = join(directory, entry.name);
-    if (entry.isDirectory()) await syncTree(disk, path);
-    else if (entry.isFile()) await writeDurably(path, null);
+async function readFile(disk: HostDisk, path: string): Promise<Uint8Array> {
+  const file = await disk.open(path, "read");
+  try {
+    const bytes = new Uint8Array(await file.size());
+    return bytes.subarray(0, await file.read(bytes, 0));
+  } finally {
+    await file.close();
   }
-  await disk.syncDirectory(directory);
 }
 
-/** Null keeps the contents. */
-async function writeDurably(path: string, bytes: Uint8Array | null): Promise<void> {
-  const file = await open(path, bytes === null ? "r+" : "w", 0o600);
+/** Replaces the contents, not atomically. */
+async function writeDurably(disk: HostDisk, path: string, bytes: Uint8Array): Promise<void> {
+  const file = await disk.open(path, "create").catch(async (error: unknown) => {
+    if (!(error instanceof DiskError) || error.code !== "exists") throw error;
+    await disk.remove(path);
+    return disk.open(path, "create");
+  });
   try {
-    if (bytes !== null) await file.writeFile(bytes);
-    await file.sync();
+    await file.write(bytes, 0);
+    await file.datasync();
   } finally {
     await file.close();
   }

@@ -115,6 +115,11 @@ export type HostDisk = Omit<Disk, "createDirectory"> & {
   /** Removes a file, or a directory with its contents. Does nothing if there is none. */
   removeTree(path: string): Promise<void>;
   /**
+   * Makes a directory durable with all its contents, whatever their names. No file may be open, because closing a file drops the locks
+   * that this process has on it. @internal
+   */
+  syncTree(directory: string): Promise<void>;
+  /**
    * Takes other users' access to a file, or to a directory and its contents. A group that may write keeps its access: that is how
    * Kubernetes's `fsGroup` shares a volume. Skips what is missing or cannot be changed.
    * With `isChosen`, `path` is a directory that keeps its mode, and only the entries with a chosen name are changed.

@@ -86,6 +86,7 @@ export class MemoryDisk implements Disk, OperationTarget {
       syncDirectory: (directory) => this.syncDirectory(directory, life),
       copyFile: (from, to) => this.copyFile(from, to, life),
       removeTree: (path) => this.removeTree(path, life),
+      syncTree: (directory) => this.syncTree(directory, life),
       freeBytes: () => this.freeBytes,
       measure: () => ({ device: "", totalBytes: this.quotaBytes, freeBytes: this.freeBytes }),
     };
@@ -200,6 +201,15 @@ export class MemoryDisk implements Disk, OperationTarget {
       await copy.datasync();
     } finally {
       await copy.close();
+    }
+  }
+
+  private async syncTree(root: string, life: number): Promise<void> {
+    this.directory(root);
+    for (const [directory] of this.tree(root)) {
+      for (const name of this.names(directory))
+        await (await this.open(joinPath(directory, name), "write", life)).datasync();
+      await this.syncDirectory(directory, life);
     }
   }
 

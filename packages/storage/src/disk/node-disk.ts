@@ -226,6 +226,17 @@ export class NodeDisk implements HostDisk {
     );
   }
 
+  /** See {@link HostDisk}. @internal */
+  async syncTree(directory: string): Promise<void> {
+    const entries = await withDiskError(directory, fs.promises.readdir(directory, { withFileTypes: true }));
+    for (const entry of entries) {
+      const path = joinPath(directory, entry.name);
+      if (entry.isDirectory()) await this.syncTree(path);
+      else if (entry.isFile()) await withDiskError(path, syncFile(path));
+    }
+    await this.syncDirectory(directory);
+  }
+
   /** The bytes available to unprivileged users on the volume that holds a file or directory; infinite if it reports no size. */
   freeBytes(path: string): number {
     return sizeOfVolume(path).freeBytes;
@@ -256,6 +267,15 @@ export class NodeDisk implements HostDisk {
     } catch (error) {
       throw diskError(from, error);
     }
+  }
+}
+
+async function syncFile(path: string): Promise<void> {
+  const file = await fs.promises.open(path, "r+");
+  try {
+    await file.sync();
+  } finally {
+    await file.close();
   }
 }
 
