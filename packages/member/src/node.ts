@@ -111,7 +111,26 @@ export async function startMember(
     | StartMachineSettings<unknown, unknown>
     | StartDiskSettings<unknown, unknown, unknown>,
 ): Promise<unknown> {
-  const host = makeNodeHost();
+  return startMemberOn(makeNodeHost(), settings);
+}
+
+/** Loads the modules that {@link startMemberOn} needs for machines, so that no start in virtual time waits for real files. @internal */
+export async function loadMachineModules(): Promise<void> {
+  await Promise.all([
+    import("@quorate/machine"),
+    import("./machine/machine-member.ts"),
+    import("./disk/disk-start.ts"),
+  ]);
+}
+
+/** {@link startMember} on the given host. @internal */
+export async function startMemberOn(
+  host: Host,
+  settings:
+    | StartSettings<unknown>
+    | StartMachineSettings<unknown, unknown>
+    | StartDiskSettings<unknown, unknown, unknown>,
+): Promise<unknown> {
   if ("machine" in settings === "stateMachine" in settings)
     throw definiteError("invalid", "give either machine, from defineMachine(), or stateMachine");
   if ("stateMachine" in settings) {
