@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
 import { parseArgs } from "node:util";
 import { startMember } from "quorate";
-import { type Statement, sqlite } from "./sqlite.ts";
+import { type Command, sqlite } from "./sqlite.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -37,17 +37,22 @@ const member = await startMember({
 async function handle(request: IncomingMessage): Promise<unknown> {
   if (request.url === "/status") return member.member.status();
   if (request.url === "/backup") return member.backup(`${dataDir}.backup`).then(() => `${dataDir}.backup`);
-  const { id, sql, values = [] } = (await json(request)) as Statement & { id?: string };
-  if (request.url === "/execute") return member.propose({ sql, values }, id === undefined ? {} : { id });
-  return member.read(({ query }) => query(sql, ...values));
+  const { id, sql, values = [] } = (await json(request)) as Command & { id?: string };
+  if (request.url !== "/execute") return member.read(({ query }) => query(sql, values));
+  const result = await member.propose({ sql, values }, id === undefined ? {} : { id });
+  if (!("error" in result)) return result;
+  const message = await member.read(({ explain }) => explain(result.index), { consistency: "stale" });
+  return { error: result.error, message };
+}
+
+function toJson(_: string, value: unknown): unknown {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString("base64");
+  return typeof value === "bigint" ? String(value) : value;
 }
 
 const server = createServer((request, response) => {
   handle(request).then(
-    (result) =>
-      response.end(
-        `${JSON.stringify(result, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value))}\n`,
-      ),
+    (result) => response.end(`${JSON.stringify(result, toJson)}\n`),
     (error: unknown) => response.writeHead(503).end(`${String(error)}\n`),
   );
 }).listen(Number(flags.port), "127.0.0.1");

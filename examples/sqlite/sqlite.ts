@@ -1,70 +1,147 @@
-/** A replicated SQLite database. A command is one SQL statement. */
+/** A replicated SQLite database. A command is a SQL text, whose statements take effect together or not at all. */
 
 import { createReadStream, createWriteStream } from "node:fs";
-import { constants, DatabaseSync, type SQLInputValue } from "node:sqlite";
+import { constants, DatabaseSync, type SQLOutputValue } from "node:sqlite";
 import { pipeline } from "node:stream/promises";
 import { defineDiskMachine } from "quorate";
+import { digestOf } from "./digest.ts";
+import { replaceFunctions } from "./functions.ts";
+import { type Parsed, parse, type Value, type Values } from "./statements.ts";
 
-export type Statement = { sql: string; values?: SQLInputValue[] };
+export type Command = { sql: string; values?: Values };
+export type Row = Record<string, SQLOutputValue>;
+/** Members compare results, and a message depends on the version of SQLite. So a failure has a code, and `explain(index)` its message. */
+export type Result = { changes: number; rows?: Row[] } | { error: string; index: number };
+type Running = { nowMs: number; isQuery: boolean; isRestricted: boolean; isFirst: boolean };
+
 const own = Symbol("hides the connection from queries");
-const codeOf = (error: unknown) => ((error as { errcode?: number }).errcode ?? 1) & 0xff;
-const changesOf = (db: DatabaseSync) => Number(db.prepare("SELECT total_changes() AS n").get()?.["n"]);
-/** ERROR, TOOBIG, CONSTRAINT, MISMATCH, AUTH and RANGE are the same on every member. A full disk is not. */
-const rejections = new Set([1, 18, 19, 20, 23, 25]);
-/** These would end the open transaction, or differ between members. `now_ms()` gives the time. */
-const forbidden =
-  /\b(?:rollback|deferred|position|random(?:blob)?|current_\w+|last_insert_rowid|(?:total_)?changes|dbstat|sqlite_(?:version|source_id|compileoption_\w+))\b/i;
-const actions = ["TRANSACTION", "SAVEPOINT", "PRAGMA", "ATTACH", "CREATE_VTABLE"] as const;
-const denied = new Set(actions.map((name) => constants[`SQLITE_${name}`]));
-const isDenied = (action: number, base: string | null) => base === "temp" || denied.has(action);
-const scratch = new DatabaseSync(":memory:", { readBigInts: true });
+const messagesMax = 10_000;
+/** These are the same on every member. A full disk is not. */
+const rejections = new Map([
+  [1, "SQLITE_ERROR"],
+  [18, "SQLITE_TOOBIG"],
+  [19, "SQLITE_CONSTRAINT"],
+  [20, "SQLITE_MISMATCH"],
+  [23, "SQLITE_AUTH"],
+  [25, "SQLITE_RANGE"],
+  [267, "SQLITE_CORRUPT_VTAB"], // a full-text index that the application has not kept up to date
+]);
+const codeOf = (error: unknown) => (error as { errcode?: number }).errcode ?? 0;
+const rejectionOf = (error: unknown) => rejections.get(codeOf(error)) ?? rejections.get(codeOf(error) & 0xff);
 
-/** Calls the function `this` in a generated column, where SQLite rejects any use of the clock or the time zone. */
-function pure(this: string, ...values: SQLInputValue[]) {
-  const [table, columns] = [`${this}${values.length}`, values.map((_, at) => `c${at}`)];
-  const definitions = ["id UNIQUE", ...columns, `result AS (${this}(${columns.join()}))`];
-  scratch.exec(`CREATE TABLE IF NOT EXISTS ${table} (${definitions.join()})`);
-  const sql = `REPLACE INTO ${table} VALUES (1${", ?".repeat(values.length)}) RETURNING result`;
-  return scratch.prepare(sql).get(...values)?.["result"] ?? null;
+function isDenied(running: Running, action: number, first: string, second: string, base: string | null) {
+  switch (action) {
+    case constants.SQLITE_READ: // of what describes this member's file or connection
+      return /^(?:dbstat$|pragma_(?!table_|index_|foreign_key_|quick_check))/i.test(first);
+    case constants.SQLITE_INSERT: // also into the schema, by CREATE TEMP
+      return first === "position" || base === "temp";
+    case constants.SQLITE_UPDATE:
+    case constants.SQLITE_DELETE:
+      return first === "position";
+    case constants.SQLITE_ALTER_TABLE:
+    case constants.SQLITE_CREATE_INDEX:
+    case constants.SQLITE_CREATE_TRIGGER:
+      return second === "position";
+    case constants.SQLITE_CREATE_VTABLE:
+      return !/^(?:fts[345]|rtree)/i.test(second);
+    case constants.SQLITE_FUNCTION: // The rowid of an earlier command is gone.
+      return second === "fts3_tokenizer" || (second === "last_insert_rowid" && running.isFirst);
+    default:
+      return false;
+  }
 }
 
-let isRestricted = false;
-function run(db: DatabaseSync, { sql, values = [] }: Statement, isQuery: boolean) {
-  if (isQuery) db.exec("PRAGMA query_only = ON");
-  isRestricted = true;
-  try {
-    if (!isQuery) db.prepare(sql).run(...values);
-    return isQuery ? db.prepare(sql).all(...values) : [];
-  } finally {
-    isRestricted = false;
-    if (isQuery) db.exec("PRAGMA query_only = OFF");
+/** Runs the statements, and returns the rows of the last one that has columns. */
+function run(db: DatabaseSync, running: Running, statements: readonly Parsed[]) {
+  const result: { changes: number; rows?: Row[] } = { changes: 0 };
+  for (const [at, { sql, kind, named, listed }] of statements.entries()) {
+    Object.assign(running, { isRestricted: true, isFirst: at === 0 });
+    try {
+      const statement = db.prepare(sql, {
+        readBigInts: true,
+        returnArrays: true,
+        allowBareNamedParameters: false,
+      });
+      const names = statement.columns().map(({ name }) => name);
+      if (kind === "schema") statement.all(named, ...listed);
+      else if (names.length === 0) result.changes += Number(statement.run(named, ...listed).changes);
+      else {
+        result.rows = toObjects(names, statement.all(named, ...listed) as unknown as SQLOutputValue[][]);
+        // RETURNING gives one row for each change.
+        if (kind === "change") result.changes += result.rows.length;
+      }
+    } finally {
+      running.isRestricted = false;
+    }
   }
+  return result;
+}
+
+/** A repeated name gets a suffix, as in `id:1`. An integer is a bigint only if a number cannot hold it. */
+function toObjects(names: readonly string[], rows: readonly SQLOutputValue[][]): Row[] {
+  const keys: string[] = [];
+  for (const name of names) {
+    let key = name;
+    for (let count = 1; keys.includes(key); count++) key = `${name}:${count}`;
+    keys.push(key);
+  }
+  const narrow = (value: SQLOutputValue) =>
+    typeof value === "bigint" && Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  return rows.map((row) => Object.fromEntries(keys.map((key, at) => [key, narrow(row[at] ?? null)])));
 }
 
 export const sqlite = defineDiskMachine({
   name: "sqlite",
   open(directory) {
-    const [db, clock] = [new DatabaseSync(`${directory}/app.db`), { nowMs: 0 }];
-    db.setAuthorizer((action, _, __, base) => Number(isRestricted && isDenied(action, base))); // 1 denies
-    db.function("now_ms", () => clock.nowMs);
-    for (const name of ["date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff"])
-      db.function(name, { varargs: true, deterministic: true, useBigIntArguments: true }, pure.bind(name));
-    db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; BEGIN;
-      CREATE TABLE IF NOT EXISTS position AS SELECT 0 AS value`);
-    const query = (sql: string, ...values: SQLInputValue[]) => run(db, { sql, values }, true);
-    const position = Number(query("SELECT value FROM position")[0]?.["value"]);
-    return { state: { query, [own]: { db, clock, directory } }, position };
-  },
-  apply({ [own]: { db, clock } }, statement: Statement, { nowMs }) {
-    clock.nowMs = nowMs;
+    const db = new DatabaseSync(`${directory}/app.db`, { defensive: true });
+    const running: Running = { nowMs: 0, isQuery: false, isRestricted: false, isFirst: false };
+    const messages = new Map<number, string>();
+    /** Returns all rows. It takes the values as arguments, or as one object. */
+    const query = (sql: string, ...values: Value[] | [Values]): Row[] => {
+      const [first] = values;
+      const isOne = typeof first === "object" && first !== null && !(first instanceof Uint8Array);
+      const statements = parse(sql, isOne ? first : (values as Value[]), true);
+      Object.assign(running, { nowMs: Date.now(), isQuery: true });
+      db.exec("PRAGMA query_only = ON");
+      try {
+        return run(db, running, statements).rows ?? [];
+      } finally {
+        running.isQuery = false;
+        db.exec("PRAGMA query_only = OFF");
+      }
+    };
+    /** The message of a command that has recently failed on this member. */
+    const explain = (index: number) => messages.get(index);
     try {
-      if (forbidden.test(statement.sql)) return { error: `the statement must not match ${forbidden}` };
-      const before = changesOf(db);
-      run(db, statement, false);
-      return { changes: changesOf(db) - before };
+      db.setAuthorizer((action, first, second, base, trigger) => {
+        const context = trigger === null ? running : { ...running, isFirst: false };
+        return Number(running.isRestricted && isDenied(context, action, first ?? "", second ?? "", base)); // 1 denies
+      });
+      replaceFunctions(db, running);
+      db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; BEGIN;
+        CREATE TABLE IF NOT EXISTS position AS SELECT 0 AS value; UPDATE position SET rowid = 0`);
+      const position = Number(query("SELECT value FROM position")[0]?.["value"]);
+      return { state: { query, explain, [own]: { db, running, messages, directory } }, position };
     } catch (error) {
-      if (!rejections.has(codeOf(error))) throw error;
-      return { error: String(error) };
+      db.close();
+      throw error;
+    }
+  },
+  apply({ [own]: { db, running, messages } }, command: Command, { nowMs, index }): Result {
+    running.nowMs = nowMs;
+    // The position and last_insert_rowid() differ between members, so a command finds both at 0.
+    db.exec("REPLACE INTO position (rowid, value) VALUES (0, 0); SAVEPOINT command");
+    try {
+      const result = run(db, running, parse(command?.sql, command?.values ?? [], false));
+      db.exec("RELEASE command");
+      return result;
+    } catch (cause) {
+      const error = rejectionOf(cause);
+      if (error === undefined || !db.isTransaction) throw cause;
+      db.exec("ROLLBACK TO command; RELEASE command");
+      messages.set(index, (cause as Error).message.slice(0, 1000));
+      if (messages.size > messagesMax) messages.delete(messages.keys().next().value ?? 0);
+      return { error, index };
     }
   },
   commit({ [own]: { db } }, position) {
@@ -76,5 +153,6 @@ export const sqlite = defineDiskMachine({
   snapshot: (state) => createReadStream(`${state[own].directory}/app.db`, { highWaterMark: 1024 * 1024 }),
   restore: (directory, chunks) => pipeline(chunks, createWriteStream(`${directory}/app.db`)),
   close: (state) => state[own].db.close(),
-  isDamage: (error) => [11, 26].includes(codeOf(error)), // CORRUPT, NOTADB
+  digest: (state) => digestOf(state[own].db, (error) => rejectionOf(error) !== undefined),
+  isDamage: (error) => rejectionOf(error) === undefined && [11, 26].includes(codeOf(error) & 0xff), // CORRUPT, NOTADB
 });
