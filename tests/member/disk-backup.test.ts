@@ -120,7 +120,7 @@ test(
 );
 
 test(
-  "backup: concurrent calls succeed, and remove the copy that a crash has left",
+  "backup: concurrent calls succeed, and a start removes the copy that a crash has left",
   options,
   async (context) => {
     const { member: first, start, backup, trialDir, assertNoLeftovers, restoredItems } = await setUp(context);
@@ -130,6 +130,7 @@ test(
     fs.mkdirSync(join(trialDir, "incoming", "data"), { recursive: true });
     fs.writeFileSync(join(trialDir, "incoming", "data", "list.json"), "[1, ");
     const member = await start();
+    assert.equal(fs.existsSync(trialDir), false);
     await Promise.all([member.backup(backup), member.backup(backup), member.backup(backup)]);
     assertNoLeftovers();
     assert.deepEqual(await restoredItems(), items);
@@ -170,3 +171,24 @@ test(
     assert.equal(await member.propose("later"), 5);
   },
 );
+
+test("backup: a machine with one global state loses no command to the trial", options, async (context) => {
+  let only: List = { file: "", items: [] };
+  const { member, backup } = await setUp(context, {
+    open(directory) {
+      const opened = spec.open(directory);
+      only = opened.state;
+      return opened;
+    },
+    apply: (_, item) => spec.apply(only, item),
+    commit: (_, position) => spec.commit(only, position),
+    async restore(directory, chunks) {
+      await member.propose("during");
+      await spec.restore(directory, chunks);
+    },
+  });
+  await member.propose("before");
+  await member.backup(backup);
+  await member.propose("after");
+  assert.deepEqual(await member.read(() => [...only.items]), ["before", "during", "after"]);
+});

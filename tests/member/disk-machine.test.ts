@@ -201,15 +201,6 @@ test(
   },
 );
 
-test("disk machine: a command that apply throws at is never skipped", options, async (context) => {
-  const { start } = await setUp(context);
-  const old = await start(0, {}, { apply: () => Promise.reject(new Error("unknown command")) });
-  await assert.rejects(old.propose("new"), { code: "failed", definite: false });
-  assert.match((await old.failed).message, /apply of entry \d+ threw: unknown command/);
-  await old.stop();
-  assert.deepEqual(await itemsOf(await start()), ["new"]);
-});
-
 test(
   "disk machine: a commit that does not store the position is reported at the next start",
   options,

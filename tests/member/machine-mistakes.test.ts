@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { isDeepStrictEqual } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { encodeEntry, MachineRunner } from "@quorate/machine";
 import { defineMachine, type Machine, type StateMachine } from "@quorate/member";
 import { makeNodeHost, type NodeSettings, rescueMember, startMember } from "@quorate/member/node";
@@ -245,24 +245,40 @@ test("a foreign file in a new data directory is named, and never deleted", optio
   assert.ok(existsSync(join(dataDir, "shop.db")));
 });
 
-test("a deep comparison that cannot see a Map or Set of the state fails", options, async (context) => {
+test("deep comparisons and copies see the entries of a Map or Set of the state", options, async (context) => {
   const machine = defineMachine({
     initial: { one: { map: new Map([[1, 1]]) }, other: { map: new Map([[1, 2]]) }, set: new Set([1]) },
     commands: {
       nested: (state) => isDeepStrictEqual(state.one, state.other),
-      plain: (state) => isDeepStrictEqual(new Set([1]), state.set),
-      copied: (state) => isDeepStrictEqual(new Map(state.one.map), new Map(state.other.map)),
-      tag: (state) => Object.prototype.toString.call(state.set),
+      changed: (state) => isDeepStrictEqual(state.one.map.set(1, 2), state.other.map),
+      plain: ({ set }) => [isDeepStrictEqual(new Set([1]), set), isDeepStrictEqual(set, new Set([2]))],
+      copied: ({ set, other }) => [[...set], new Set([2]).union(set), new Set(set), new Map(other.map)],
+      shown: ({ set }) => [Object.prototype.toString.call(set), set instanceof Set, inspect(set)],
+      cloned: ({ set }) => structuredClone(set),
     },
   });
   const a = await (await makeCluster(context)).typed("a", machine);
-  for (const name of ["nested", "plain"] as const)
-    await a.propose(name).then(
-      (isEqual) => assert.equal(isEqual, name === "plain"),
-      (error: unknown) => assert.match(String(error), /compare copies/),
-    );
-  assert.equal(await a.propose("copied"), false);
-  assert.equal(await a.propose("tag"), "[object Set]");
+  assert.equal(await a.propose("nested"), false);
+  assert.equal(await a.read((state) => isDeepStrictEqual(state.one, state.other)), false);
+  assert.equal(await a.propose("changed"), true);
+  assert.deepEqual(await a.propose("plain"), [true, false]);
+  assert.deepEqual(await a.propose("copied"), [[1], new Set([1, 2]), new Set([1]), new Map([[1, 2]])]);
+  assert.deepEqual(await a.propose("shown"), ["[object Set]", true, "Set(1) { 1 }"]);
+  await assert.rejects(a.propose("cloned"), { code: "command-failed", message: /could not be cloned/ });
+});
+
+test("a deep comparison in an entry of 0.7.0 fails in a replay, as it did then", () => {
+  const runner = new MachineRunner(
+    defineMachine({
+      initial: { set: new Set([1]) },
+      commands: { has: ({ set }) => isDeepStrictEqual(set, new Set([1])) },
+    }),
+  );
+  const command = runner.encode({ kind: "command", name: "has", input: undefined }, true);
+  const entries = [command, runner.encode({ kind: "mark", topic: "outcomes" }, true), command];
+  const [before, , after] = runner.apply(entries.map((data, at) => ({ index: at + 2, term: 1, data })));
+  assert.match(before?.kind === "threw" ? before.message : "", /compare copies/);
+  assert.deepEqual(after, { kind: "returned", value: true });
 });
 
 test("a proposal inside a command is rejected", options, async (context) => {

@@ -8,7 +8,7 @@ import { type CommandContext, checkMachineName } from "./define-machine.ts";
 
 /**
  * The argument of {@link defineDiskMachine}. Quorate calls one method at a time, and awaits what it returns. An error stops the member,
- * which resumes from the last `commit` at its next start.
+ * which resumes from the last `commit` at its next start; for the exception, see `apply`.
  */
 export type DiskMachineSpec<State, Command, Result> = {
   /** Up to 50 letters, digits, dots, hyphens and underscores. Members reject peers and data of another name. Default: none. */
@@ -22,7 +22,8 @@ export type DiskMachineSpec<State, Command, Result> = {
   ): { state: State; position: number } | PromiseLike<{ state: State; position: number }>;
   /**
    * Runs a command, with the same effect and result on every member. **A crash before the next `commit` must undo it**, so write into an
-   * open transaction. To reject a command, change nothing and return a result that says so. Throw only if this member cannot run it.
+   * open transaction. Members compare the results. To reject a command cheaply, change nothing and return a result that says so.
+   * If it throws on every voter, the state is closed and opened again, the commands since the last `commit` run again, and only this one fails.
    */
   apply(state: State, command: Command, context: CommandContext): Result | PromiseLike<Result>;
   /** Stores `position` and the changes since the last commit, atomically and durably. Called about once a second under load. */
@@ -32,12 +33,17 @@ export type DiskMachineSpec<State, Command, Result> = {
    * until the stream has ended or was destroyed.
    */
   snapshot(state: State): AsyncIterable<Uint8Array> | PromiseLike<AsyncIterable<Uint8Array>>;
-  /** Writes the bytes of a `snapshot` into an empty directory, for `open`. Quorate syncs the files. */
+  /** Writes the bytes of a `snapshot` into an empty directory, for `open`. Quorate syncs the files. Other methods may run meanwhile. */
   restore(directory: string, chunks: AsyncIterable<Uint8Array>): PromiseLike<unknown>;
   /** Closes the state, and drops the changes since the last `commit`. */
   close(state: State): unknown;
   /** Whether an error of a method or a query means that the files are damaged. The member then fetches a peer's state. Default: never. */
   isDamage?(error: Error): boolean;
+  /**
+   * Returns a hash of the contents, uncommitted changes included, so that members also find differences that no result shows. Equal
+   * contents must give an equal text in every release of your code. Commands wait meanwhile, for about 1 % of the time. Default: none.
+   */
+  digest?(state: State): string | PromiseLike<string>;
 };
 
 /** A state machine on disk. Pass it to `startMember` as `machine`. It holds no state, so members can share it. */
@@ -57,12 +63,12 @@ export function defineDiskMachine<State, Command, Result>(
   const { name: machineName, ...given }: Readonly<Record<string, unknown>> = { ...spec };
   checkMachineName(machineName);
   const wrong = [...required, ...Object.keys(given)].find(
-    (name) => typeof given[name] !== "function" || ![...required, "isDamage"].includes(name),
+    (name) => typeof given[name] !== "function" || ![...required, "isDamage", "digest"].includes(name),
   );
   if (wrong !== undefined)
     throw definiteError(
       "invalid",
-      `defineDiskMachine takes the functions ${required.join(", ")}, and optionally name and isDamage; check ${wrong}`,
+      `defineDiskMachine takes the functions ${required.join(", ")}, and optionally name, isDamage and digest; check ${wrong}`,
     );
   return Object.freeze({ disk: Object.freeze({ ...spec }) });
 }

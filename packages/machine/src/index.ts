@@ -15,12 +15,19 @@ export {
 } from "./command-ledger.ts";
 export { isInCommand } from "./command-scope.ts";
 export { type Field, fieldsOf, findNewFields } from "./initial-fields.ts";
-export { reviveError } from "./logged-error.ts";
+export { type LoggedError, logError, reviveError } from "./logged-error.ts";
 export { decodeEntry, encodeCommand, encodeEntry, StateDecoder } from "./machine-format.ts";
 export { decodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";
 export { createStateMachine, MachineRunner } from "./machine-runner.ts";
 export { Digest, Migration, stepSizeMax } from "./migration.ts";
 export { MigrationQueue } from "./migration-queue.ts";
+export {
+  type ComparisonEntry,
+  type ComparisonState,
+  DifferenceError,
+  OutcomeComparison,
+  type Topic,
+} from "./outcome-comparison.ts";
 export type {
   Command,
   DurableFlusher,

@@ -3,13 +3,14 @@
  *
  * ```
  *  entry     format, flag [, initial state as a block], kind, then for kind 0: name, input; for kind 1: version;
- *            for kind 2: version, change count; for kind 3: time, command
+ *            for kind 2: version, change count; for kind 3: time, command; for kind 4: a mark or report of `outcome-comparison.ts`
  *  command   ID or an empty text, then as a block: name, input
  *  state     version, value
- *  snapshot  "QMCH", format, change count, state; before it, if the machine has a clock: "QMCH", 2, the ledger's blocks, an empty block
+ *  snapshot  "QMCH", format, change count, state; before it, if the machine has a clock: "QMCH", 2, the ledger's blocks, an empty block;
+ *            before all that, if outcomes are compared: "QMCH", 3, the comparison's state as a block
  * ```
  *
- * Kind 3 and the ledger appear only after a command has used `nowMs` or an `id`.
+ * Kind 3 and the ledger appear only after a command has used `nowMs` or an `id`; kind 4 and the comparison once all members know them.
  *
  * Entries carry their proposer's initial state until it has applied one. The first entry in the log thus decides the initial state, even
  * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`. Later commands have a claim there; see `command-claim.ts`.
@@ -18,6 +19,7 @@
 import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { CommandLedger } from "./command-ledger.ts";
+import type { ComparisonEntry, ComparisonState } from "./outcome-comparison.ts";
 import { type CopyRules, Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 
 const format = 1;
@@ -26,7 +28,9 @@ const commandKind = 0;
 const switchKind = 1;
 const conditionalSwitchKind = 2;
 const stampedCommandKind = 3;
+const comparisonKind = 4;
 const ledgerMagic = Uint8Array.of(...magic, 2);
+const comparisonMagic = Uint8Array.of(...magic, 3);
 
 /** A state, and the version of the code that it belongs to. */
 export type VersionedState = { readonly version: number; readonly value: object };
@@ -45,7 +49,8 @@ export type MachineRequest =
   /** An ID needs `stampMs`, the proposer's time. */
   | (LoggedCommand & { readonly kind: "command"; readonly stampMs?: number | undefined })
   /** With `changeCount`, it takes effect only if exactly that many commands and switches were applied before it. */
-  | { readonly kind: "switch"; readonly version: number; readonly changeCount?: number };
+  | { readonly kind: "switch"; readonly version: number; readonly changeCount?: number }
+  | ComparisonEntry;
 
 /** `initial` is from {@link encodeState}. @throws UnsupportedValueError */
 export function encodeEntry(request: MachineRequest, initial: Uint8Array | null = null): Uint8Array {
@@ -55,6 +60,8 @@ export function encodeEntry(request: MachineRequest, initial: Uint8Array | null 
     return writer.varint(stampedCommandKind).varint(request.stampMs).raw(encodeCommand(request)).copy();
   if (request.kind === "command")
     return writeValue(writer.varint(commandKind).text(request.name), "the input", request.input).copy();
+  if (request.kind !== "switch")
+    return writeValue(writer.varint(comparisonKind), "the entry", request).copy();
   if (request.changeCount === undefined) return writer.varint(switchKind).varint(request.version).copy();
   return writer.varint(conditionalSwitchKind).varint(request.version).varint(request.changeCount).copy();
 }
@@ -83,6 +90,8 @@ function readRequest(reader: ByteReader): MachineRequest {
       return { kind: "switch", version: reader.varint() };
     case conditionalSwitchKind:
       return { kind: "switch", version: reader.varint(), changeCount: reader.varint() };
+    case comparisonKind:
+      return readValue(reader) as ComparisonEntry;
     default:
       throw new FormatError(`the entry has the unknown kind ${kind}`);
   }
@@ -102,6 +111,12 @@ export function readCommand(reader: ByteReader): LoggedCommand & { readonly inpu
   const [inputBytes, input] = [bytes.subarray(call.position), readValue(call)];
   call.finish();
   return { name, input, inputBytes, id: id === "" ? undefined : id, check: id === "" ? 0 : crc32c(bytes) };
+}
+
+/** The first chunk of a snapshot whose members compare their outcomes. */
+export function frameComparison(comparison: ComparisonState): Uint8Array {
+  const block = writeValue(new ByteWriter(), "the comparison", comparison).view();
+  return new ByteWriter().raw(comparisonMagic).block(block).detach();
 }
 
 /** The chunks that precede the state in a snapshot. */
@@ -169,6 +184,7 @@ type DecodedState = {
   readonly state: VersionedState;
   readonly changeCount: number;
   readonly ledger: CommandLedger;
+  readonly comparison: ComparisonState | null;
 };
 
 /** Decodes a state or a snapshot as its chunks arrive. They may be split anywhere. */
@@ -183,6 +199,7 @@ export class StateDecoder {
   /** How many blocks of the ledger were read; null before and after them. */
   private blocks: number | null = null;
   private hasLedger = false;
+  private comparison: ComparisonState | null = null;
 
   constructor(kind: "state" | "snapshot") {
     this.kind = kind;
@@ -230,14 +247,21 @@ export class StateDecoder {
     const value = this.decoder.read();
     if (typeof value !== "object" || value === null)
       throw new FormatError("a machine's state is not an object");
-    return { state: { version, value }, changeCount, ledger: this.ledger };
+    return { state: { version, value }, changeCount, ledger: this.ledger, comparison: this.comparison };
   }
 
   private readLedger(): void {
     const { reader, decoder } = this;
+    const isAt = (prefix: Uint8Array): boolean =>
+      startsWith(this.pending.view().subarray(reader.position), prefix);
+    if (!this.hasLedger && isAt(comparisonMagic)) {
+      reader.view(comparisonMagic.length);
+      this.comparison = readValue(new ByteReader(reader.block())) as ComparisonState;
+      decoder.position = reader.position;
+    }
     if (!this.hasLedger) {
-      this.hasLedger = startsWith(this.pending.view(), ledgerMagic);
-      if (!this.hasLedger && !startsWith(this.pending.view(), magic))
+      this.hasLedger = isAt(ledgerMagic);
+      if (!this.hasLedger && !isAt(magic))
         throw new FormatError(
           "the data were not written by a machine from defineMachine; use another data directory",
         );

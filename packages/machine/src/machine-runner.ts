@@ -5,7 +5,7 @@
  * therefore runs under the same version on every member and in every replay, whichever newer versions a member's code has.
  */
 
-import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteWriter, crc32, encodeText } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import { ChangeState, type CheckpointReader, checkpointReader } from "./change-state.ts";
@@ -18,11 +18,14 @@ import {
   type MachineVersion,
   versionsOf,
 } from "./define-machine.ts";
+import { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
+import { logError } from "./logged-error.ts";
 import {
   decodeEntry,
   encodeEntry,
   encodeState,
+  frameComparison,
   frameLedger,
   type LoggedCommand,
   type MachineRequest,
@@ -39,15 +42,19 @@ import {
   withoutCause,
 } from "./machine-outcome.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
+import { OutcomeComparison } from "./outcome-comparison.ts";
 import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "./state-machine.ts";
 import { StateReaders } from "./state-readers.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
-import { withFormerComparison } from "./view.ts";
+import { asInRelease } from "./view.ts";
 
 type SwitchRequest = Extract<MachineRequest, { kind: "switch" }>;
 
 const initialBytesMax = 64 * 1024;
+
+/** Stored in logs, as parts of checksums. */
+const failureSums = { threw: 1, rejected: 2, unknown: 3 } as const;
 
 /** The member cannot continue with its present code. */
 class MachineVersionError extends Error {
@@ -84,6 +91,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   readonly results = outcomeCodec;
   /** The newest version that this member's code has. */
   readonly machine: MachineVersion;
+  readonly comparison = new OutcomeComparison();
   /** How many switches this instance has applied. */
   switchCount = 0;
   /** A restore replaces it. */
@@ -118,6 +126,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   get machineIdentity(): string {
     return identityOf(this.machine);
+  }
+
+  compareAs(member: number): void {
+    this.comparison.self = member;
   }
 
   /** The version under which the next command runs. */
@@ -179,9 +191,21 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
           );
         if (first !== null) this.adopt(first);
         this.ledger.advance(request.stampMs ?? 0);
+        const checksum = this.comparison.state === null ? undefined : new EffectChecksum();
         const run = (): MachineOutcome =>
-          this.execute(request, index, undefined, request.stampMs !== undefined);
-        outcomes.push(claim === null ? withFormerComparison(run) : run());
+          this.execute(request, index, undefined, request.stampMs !== undefined, checksum);
+        const outcome = claim === null && checksum === undefined ? asInRelease("0.6.0", run) : run();
+        // Error texts differ between engines, so only the kind of a failure counts.
+        this.comparison.add(
+          index,
+          outcome.kind === "returned" ? (checksum?.sum ?? 0) : failureSums[outcome.kind],
+        );
+        outcomes.push(outcome);
+        continue;
+      }
+      if (request.kind !== "switch") {
+        this.comparison.take(request, index);
+        outcomes.push({ kind: "returned", value: undefined });
         continue;
       }
       // The log alone decides this, so members without the version skip the entry too, and so does a replay with other code.
@@ -201,6 +225,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     index: number,
     accepts?: (changes: Changes) => boolean,
     hasTime = true,
+    checksum?: EffectChecksum,
   ): MachineOutcome {
     const { id, check = 0 } = command;
     this.noteChange();
@@ -212,7 +237,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     const context = hasTime
       ? { index, nowMs: this.ledger.nowMs }
       : (Object.defineProperty({ index }, "nowMs", missingTime) as CommandContext);
-    const outcome = this.run(command, context, accepts);
+    // Members of 0.7.0 may run the entries that precede the first mark.
+    const outcome = asInRelease(checksum === undefined ? "0.7.0" : null, () =>
+      this.run(command, context, accepts, checksum),
+    );
     if (id !== undefined && (outcome.kind === "returned" || outcome.kind === "threw"))
       this.ledger.record(id, check, encodeOutcomes([outcome]));
     return outcome;
@@ -224,8 +252,15 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   snapshot(): CheckpointReader {
     const encoder = this.readers.snapshotOf(this.state, this.changeCount);
-    const ledger = this.ledger.nowMs === 0 ? [].values() : frameLedger(this.ledger.encode());
-    return checkpointReader(ledger, encoder, stepSizes(this.firstStepSize));
+    const { state: comparison } = this.comparison;
+    const frames = [
+      comparison === null ? [] : [frameComparison(comparison)],
+      this.ledger.nowMs === 0 ? [] : frameLedger(this.ledger.encode()),
+    ];
+    const prefix = (function* () {
+      for (const chunks of frames) yield* chunks;
+    })();
+    return checkpointReader(prefix, encoder, stepSizes(this.firstStepSize));
   }
 
   /** The present state and ledger, as the first checkpoint of a log of changes. */
@@ -238,10 +273,12 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return {
       write: (chunk) => decoder.write(chunk),
       finish: () => {
-        const { state, changeCount, ledger } = decoder.finish();
+        const { state, changeCount, ledger, comparison } = decoder.finish();
         this.adopt(state);
         this.ledger = ledger;
         this.changeCount = changeCount;
+        this.comparison.state = comparison;
+        this.comparison.onChange(true);
       },
       abort: () => undefined,
     };
@@ -256,6 +293,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     { name, input }: LoggedCommand,
     context: CommandContext,
     accepts: ((changes: Changes) => boolean) | undefined,
+    checksum: EffectChecksum | undefined,
   ): MachineOutcome {
     const { commands, version } = this.activeCode();
     if (!Object.hasOwn(commands, name)) return { kind: "unknown", version };
@@ -269,13 +307,15 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
           isFull = accepts?.(changes) === false;
           if (isFull || needingTime.has(context)) throw new Error("the command is undone");
         },
+        checksum,
       );
       return { kind: "returned", value };
     } catch (cause) {
       if (needingTime.has(context)) return { kind: "rejected", reason: "needs-time" };
-      return isFull
-        ? { kind: "rejected", reason: "full" }
-        : { kind: "threw", message: messageOf(cause), cause };
+      if (isFull) return { kind: "rejected", reason: "full" };
+      const outcome = { kind: "threw", message: messageOf(cause), cause } as const;
+      // Replicas of 0.7.0 must store the same ledger.
+      return checksum === undefined ? outcome : { ...outcome, error: logError(cause, {}) };
     }
   }
 
@@ -300,7 +340,9 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       ? this.migrationTo(machine)
       : new Migration(from, this.changeCount, machine, this.firstStepSize);
     try {
-      return this.switching.step()?.state ?? null;
+      const migrated = this.switching.step();
+      if (migrated !== null) this.comparison.add(index, crc32(encodeText(migrated.digest)));
+      return migrated?.state ?? null;
     } catch (cause) {
       // Skipping the entry would be unsafe: once the migration is fixed, a replay would switch here, and the other members have not.
       throw new MachineVersionError(

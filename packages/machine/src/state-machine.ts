@@ -15,6 +15,8 @@ export type Command = {
    * @internal
    */
   readonly recipient?: unknown;
+  /** The ID of the member that has proposed it. @internal */
+  readonly proposer?: number;
 };
 
 /** A point-in-time state, read chunk by chunk while the machine keeps applying commands. */
@@ -111,12 +113,17 @@ export type StateMachine<Result = unknown> = {
   restore(): PacedWriter;
   /** A fingerprint of the state, equal on all members at the same index. For checks; need not be fast. */
   digest?(): string;
-  /** How results are kept in the session table. Default: bytes as they are, everything else as JSON. */
+  /** How results are kept in the session table. By default, bytes and JSON data are stored, and other results stay in the memory of the member that has the session. */
   readonly results?: ResultCodec<Result>;
   /** Set by a machine that persists its own state. If null or omitted, the member persists the state in snapshots. */
   readonly durable?: DurableState | null;
   /** See `machine-identity.ts`. @internal */
   readonly machineIdentity?: string;
+  /**
+   * For a machine that checks its outcomes against the log; see `outcome-comparison.ts`. Called before a member applies anything.
+   * @internal
+   */
+  compareAs?(member: number): void;
 };
 
 /** Named byte strings that the member stores with the machine's state. */
@@ -167,6 +174,13 @@ export type DurableState = {
    * may do a short step of that work.
    */
   throttle?(nowMs: number): number | null;
+  /**
+   * For a machine whose commands may wait for a later entry. No more entries will come, until a restore. A command that waits is dropped
+   * with all work after it, and {@link hasDropped} is then true. @internal
+   */
+  stopWaiting?(): void;
+  /** Whether commits do nothing until the next restore. @internal */
+  readonly hasDropped?: boolean;
   /** Verifies the stored data, in short steps between which entries are applied. Yields the bytes of each step, and throws at damage. */
   scrub?(): Iterator<number, void>;
 };

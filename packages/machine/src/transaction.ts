@@ -8,6 +8,7 @@
 
 import { type BeforeChange, Change, ChangeKind, performChange } from "./change.ts";
 import { insideCommand } from "./command-scope.ts";
+import type { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
 import { ArrayOverlay, type KeyedOverlay } from "./overlay.ts";
 import {
@@ -17,6 +18,7 @@ import {
   copyValue,
   copyValues,
   describeKey,
+  isPrimitive,
   type Leaf,
   type NamedValue,
   UnsupportedValueError,
@@ -29,20 +31,25 @@ export function runCommand<Result>(
   command: (state: never) => Result,
   beforeChange: BeforeChange,
   check?: (changes: Changes) => void,
+  checksum?: EffectChecksum,
 ): Result {
   const transaction = new Transaction(draftOf(state), check !== undefined);
+  if (checksum !== undefined) transaction.trackOrigins();
   try {
     const returned = insideCommand(() => transaction.run(command));
     // A command that has failed for an object of another realm must fail in each replay.
-    const rules = { ...transaction.rules, isOwnRealm: true };
+    const rules = { ...transaction.rules, isOwnRealm: true, onEncoded: checksum?.addBytes };
     const result = copyValue("the result", returned, rules);
+    if (isPrimitive(result)) checksum?.addPrimitive(result);
     const changes = transaction.finish();
     const kept: object[] = [];
     const keptAt = (value: object): number | undefined =>
       transaction.isOld(value) ? kept.push(value) - 1 : undefined;
-    const adding = changes.filter((change) => change.addsObject);
+    const adding =
+      checksum?.addChanges(transaction, changes) ?? changes.filter((change) => change.addsObject);
     const copies =
       adding.length === 0 ? [] : copyValues(adding.map(namedValueOf), { ...rules, keptAt }, kept);
+    for (const value of kept) checksum?.addKept(transaction, value);
     check?.(transaction.growth());
     for (const [at, change] of adding.entries()) change.value = copies[at];
     for (const { view, kind, key, value } of changes) {

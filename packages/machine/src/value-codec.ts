@@ -60,6 +60,8 @@ export type CopyRules = {
   readonly keptAt?: (value: object) => number | undefined;
   /** The contents of an (unwrapped) object, if they are not those that it has. */
   readonly changed?: (value: object) => Contents | undefined;
+  /** Gets the encoding of a copy. */
+  readonly onEncoded?: ((bytes: Uint8Array) => void) | undefined;
   /** Whether objects must have this realm's own prototypes. */
   readonly isOwnRealm?: boolean;
   /** Whether the values are a state, and so valid, and no other encoder with this rule is reading it. */
@@ -88,7 +90,9 @@ export function copyValues(
 ): readonly unknown[] {
   const writer = new ByteWriter();
   new Encoder(writer, values, rules).writeContents(Number.POSITIVE_INFINITY);
-  return new Decoder(new ByteReader(writer.view()), kept).readAll(values.length);
+  const bytes = writer.view();
+  rules.onEncoded?.(bytes);
+  return new Decoder(new ByteReader(bytes), kept).readAll(values.length);
 }
 
 /** {@link copyValues} for one value. */

@@ -4,6 +4,7 @@
  */
 
 import { absent, Change, ChangeKind, entryOf, isCollection } from "./change.ts";
+import { collectionHandle, handlerBehind } from "./collection-handle.ts";
 import { ObjectTable } from "./object-table.ts";
 import { ArrayOverlay, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
 import {
@@ -72,7 +73,7 @@ export class Journal {
     this.checkOpen();
     let handle = this.handles.get(value);
     if (handle !== undefined) return handle;
-    if (this.handles.size < eagerViewsMax || isLeaf(value)) {
+    if (this.handles.size < eagerViewsMax || isLeaf(value) || isCollection(value)) {
       const view = new View(this, value, null);
       this.views.set(value, view);
       ({ handle } = view);
@@ -94,7 +95,7 @@ export class Journal {
   viewBehind(value: unknown): View | undefined {
     if (typeof value !== "object" || value === null) return undefined;
     Reflect.isExtensible(value);
-    const view = probed;
+    const view = probed ?? (handlerBehind(value) as View | undefined);
     probed = null;
     return view?.handle === value && view.journal === this ? view : this.leaves?.get(value as Leaf);
   }
@@ -167,10 +168,13 @@ function dataOf(target: object, key: string | symbol): unknown {
 export class View implements ProxyHandler<object> {
   readonly journal: Journal;
   readonly target: object;
-  /** The function's proxy, or its copy of a date or bytes. */
+  /** The function's proxy or collection, or its copy of a date or bytes. */
   readonly handle: object;
   /** For `change-record.ts`. */
   slot = -1;
+  /** For `effect-checksum.ts`. */
+  pathSum: number | null = null;
+  orderSum = 0;
   private overlay: KeyedOverlay | ArrayOverlay | undefined;
 
   constructor(journal: Journal, target: object, handle: object | null) {
@@ -183,7 +187,8 @@ export class View implements ProxyHandler<object> {
       const copy = copyLeaf(leaves.get(target) ?? target);
       (journal.leaves ??= new Map()).set(copy, this);
       this.handle = copy;
-    } else this.handle = new Proxy(Array.isArray(target) ? arrayShell : objectShell, this);
+    } else if (formerRelease === null && isCollection(target)) this.handle = collectionHandle(target, this);
+    else this.handle = new Proxy(Array.isArray(target) ? arrayShell : objectShell, this);
   }
 
   /** A shallow copy for `console.log`. */
@@ -432,7 +437,7 @@ export class View implements ProxyHandler<object> {
         };
       case Symbol.toStringTag:
       case "constructor":
-        rejectDeepComparison();
+        if (formerRelease === "0.7.0") rejectDeepComparison();
         return Reflect.get(target, name);
       case "__proto__":
         return undefined;
@@ -520,24 +525,21 @@ export class View implements ProxyHandler<object> {
 
 const iteratorPrototype = Reflect.getPrototypeOf(Reflect.getPrototypeOf([].values()) as object);
 
-let allowsDeepComparison = false;
+let formerRelease: "0.6.0" | "0.7.0" | null = null;
 
-/** Migration: runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
-export function withFormerComparison<Result>(work: () => Result): Result {
-  allowsDeepComparison = true;
+/** Migration: runs a command of an earlier release, whose outcome must not change in a replay. It gets proxies for collections too. */
+export function asInRelease<Result>(release: typeof formerRelease, work: () => Result): Result {
+  const outer = formerRelease;
+  formerRelease = outer ?? release;
   try {
     return work();
   } finally {
-    allowsDeepComparison = false;
+    formerRelease = outer;
   }
 }
 
-/**
- * Node's deep comparisons do not see the entries behind a proxy, and no trap can show them. They read the tag or the constructor first. So do libraries that
- * work, such as lodash, which only the stack tells apart.
- */
+/** Node's deep comparisons read the tag or the constructor first. So do libraries that work on a proxy, which only the stack tells apart. */
 function rejectDeepComparison(): void {
-  if (allowsDeepComparison) return;
   const limit: unknown = Reflect.get(Error, "stackTraceLimit");
   Reflect.set(Error, "stackTraceLimit", 6);
   const { stack } = new Error("");

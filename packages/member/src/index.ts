@@ -96,6 +96,8 @@ export {
   type ProposeArguments,
   type ProposeOptions,
 } from "./machine/machine-member.ts";
+/** @internal */
+export { OutcomeReporter } from "./machine/outcome-reporter.ts";
 export { VersionSwitch } from "./machine/version-switch.ts";
 export {
   type AddOptions,

@@ -126,6 +126,8 @@ export class Member<Result> {
   readonly calls = new CommandCalls();
   /** Whether {@link stop} waits for commands in flight. A server drains its clients itself. @internal */
   finishesCommands = false;
+  /** What {@link stop} awaits after the commands in flight. It must not reject. @internal */
+  beforeStop: (() => Promise<void>) | null = null;
   private readonly deps: MemberDeps;
   private readonly engine: Engine;
   private stopping: Promise<void> | null = null;
@@ -204,6 +206,15 @@ export class Member<Result> {
     return (
       term === null ? await proposals.submit(body) : (await proposals.submitInTerm(body, term)).result
     ) as Result;
+  }
+
+  /** Proposes an entry of the machine's own, also while the member stops. A leader has room for it under any load. @internal */
+  proposeOwn(payload: Uint8Array, timeoutMs: number): Promise<unknown> {
+    const { proposals } = this.engine;
+    const body = { kind: "command", payload } as const;
+    return this.isLeader
+      ? proposals.submitInTerm(body, this.term, timeoutMs)
+      : proposals.submit(body, timeoutMs);
   }
 
   /**
@@ -718,6 +729,7 @@ export class Member<Result> {
 
   private async stopOnce(): Promise<void> {
     if (this.finishesCommands) await this.finishCommands();
+    if (this.beforeStop !== null) await this.beforeStop();
     const { handover } = this.deps.server.management;
     await handover?.complete();
     const hasLeft = (await handover?.leave()) === true;

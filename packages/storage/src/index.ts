@@ -11,7 +11,8 @@ export {
   type Waits,
 } from "./directory/data-directory.ts";
 export { type IsolationMark, isolationMark } from "./directory/mark.ts";
-export { joinRecord, type RecordFile } from "./directory/record-file.ts";
+/** @internal */
+export { joinRecord, type RecordFile, replaceSmallFile } from "./directory/record-file.ts";
 /** @internal */
 export { trackSetAside } from "./directory/set-aside-usage.ts";
 export { addressSpaceFor } from "./disk/address-space.ts";

@@ -193,7 +193,11 @@ async function applyAll<Result>(
   }
 }
 
-function* entriesAfter(index: number, { storage }: CompleteLog): Generator<readonly Entry[], void, void> {
+/** The rest of a log, in pages. @throws MemberError `failed` */
+export function* entriesAfter(
+  index: number,
+  { storage }: CompleteLog,
+): Generator<readonly Entry[], void, void> {
   const end = storage.lastIndex() + 1;
   for (let next = index + 1; next < end;) {
     const entries = storage.entries(next, end, pageBytes);

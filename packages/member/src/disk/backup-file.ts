@@ -6,7 +6,7 @@
  * ```
  *
  * A backup is restored into `state/.trial` before it gets its name. The machine is known to work on that volume, unlike on the backup's,
- * and the member's lock covers it. A start ignores the name, and the next backup removes what a crash has left.
+ * and the member's lock covers it. A start removes what a crash has left.
  */
 
 import { type FileHandle, open } from "node:fs/promises";
@@ -24,7 +24,7 @@ const magic = Buffer.from("QUORATE MACHINE BACKUP 1\n");
 const identityAt = magic.length + 8;
 const headerBytes = identityAt + 70;
 const digestBytes = 32;
-const trialName = ".trial";
+export const trialName = ".trial";
 /** The backups of one member run in turn, because they share the trial's directory. */
 const lastBackups = new WeakMap<DiskRunner, Promise<unknown>>();
 
@@ -99,7 +99,10 @@ function capture(runner: DiskRunner): { readonly head: Uint8Array; readonly stat
   return { head: encodeHead({ kind: "full", ...place, sessions, roster }), state };
 }
 
-/** Runs the checks of `restoreMember`. Commands continue during the machine's `restore`, and wait while the copy is open. */
+/**
+ * Runs the checks of `restoreMember`. Commands continue during the machine's `restore`, and wait while the copy is open.
+ * The member's own state is closed then, because a machine may have only one connection.
+ */
 async function restoreOnTrial(
   path: string,
   headBytes: number,
@@ -135,7 +138,7 @@ async function restoreOnTrial(
     ...home.spec,
     async open(directory) {
       await new Promise<void>((resolve, reject) => {
-        paused = runner.query(() => (resolve(), closed.promise)).catch(reject);
+        paused = runner.whileClosed(() => (resolve(), closed.promise)).catch(reject);
       });
       return home.spec.open(directory);
     },

@@ -9,7 +9,7 @@
 
 import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
-import { readValue, writeValue } from "@quorate/machine";
+import { type ComparisonState, readValue, writeValue } from "@quorate/machine";
 import { DamageError } from "../damage.ts";
 import type { IdRow } from "./id-table.ts";
 
@@ -25,11 +25,12 @@ export type CommitRecord = {
   readonly rows: readonly IdRow[];
   /** The earlier records whose rows have not all expired. */
   readonly earlier: readonly number[];
+  /** Only in format 2, whose rows may also be of rejected commands. */
+  readonly comparison?: ComparisonState;
 };
 
-const format = 1;
-
 export function encodeRecord(record: CommitRecord): Uint8Array {
+  const format = record.comparison === undefined ? 1 : 2;
   const bytes = writeValue(new ByteWriter().raw(new Uint8Array(4)).varint(format), "record", record).copy();
   new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, crc32(bytes.subarray(4)));
   return bytes;
@@ -41,8 +42,7 @@ export function decodeRecord(bytes: Uint8Array, where: string): CommitRecord {
   if (body.length === 0 || new DataView(bytes.buffer, bytes.byteOffset).getUint32(0) !== crc32(body))
     throw stateDamage(`${where} fails its checksum`);
   const reader = new ByteReader(body);
-  if (reader.varint() !== format)
-    throw new FormatError(`${where} is of a later release; upgrade this member`);
+  if (reader.varint() > 2) throw new FormatError(`${where} is of a later release; upgrade this member`);
   return readValue(reader) as CommitRecord;
 }
 

@@ -8,17 +8,20 @@ import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/op
 import { outcomeLifetimeMs } from "@quorate/machine";
 import { rejectionInsideCommand } from "@quorate/machine/command-scope";
 import type { Host } from "../host.ts";
+import type { OutcomeReporter } from "../machine/outcome-reporter.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { type BackupSource, writeBackup } from "./backup-file.ts";
 import type { ClockCheck } from "./clock-check.ts";
+import { dropped } from "./command-runs.ts";
 import type { DiskRunner, Ticket } from "./disk-runner.ts";
-import { type Call, encodeProposal, Proposer, resultOf } from "./id-table.ts";
+import { type Call, type DiskOutcome, encodeProposal, Proposer, resultOf } from "./id-table.ts";
 
 /** One start of the member, with its open machine. @internal */
 export type DiskRun = {
   readonly member: Member<Ticket>;
   readonly runner: DiskRunner;
   readonly clocks: ClockCheck;
+  readonly reporter: OutcomeReporter;
 };
 
 /** @internal */
@@ -73,8 +76,9 @@ export class DiskMember<State, Command, Result> {
   /**
    * Runs a command on every member, once, and resolves with a copy of its result. The call retries until its timeout. A later call with
    * the same `id`, at any member and within ten minutes, returns the first result and does not run the command again.
-   * @throws MemberError `invalid`, also if the `id` was used for another command; `refused` if this member's clock is far off; `failed`
-   * if the result is not plain data; and the errors of `Member.propose`. Unless the error is `definite`, retry only with an `id`.
+   * @throws MemberError `command-failed` if `apply` threw on every voter, with that error as `cause`; `invalid`, also if the `id` was used
+   * for another command; `refused` if this member's clock is far off, or the voters' outcomes differ; `failed` if the result is not plain
+   * data; and the errors of `Member.propose`. Unless the error is `definite`, retry only with an `id`.
    */
   propose(command: Command, options: CallOptions & { readonly id?: string } = {}): Promise<Result> {
     return rejectionInsideCommand() ?? this.send(command, options);
@@ -100,7 +104,7 @@ export class DiskMember<State, Command, Result> {
     const { member, runner } = this.run;
     return await this.track(() =>
       this.limited(options, true, async (leftMs) => {
-        await member.read(() => undefined, options);
+        await member.read(() => this.checkServing(), options);
         return runner.query((state) =>
           leftMs() > 0 ? query(state as State) : Promise.reject(timeout(true)),
         );
@@ -110,13 +114,13 @@ export class DiskMember<State, Command, Result> {
 
   /**
    * Writes a backup to `file`, for `restoreMember`. It has every command that was acknowledged before the call. Commands continue
-   * meanwhile. The file appears, or replaces an older one, only when it is complete.
-   * @throws MemberError; the errors of the machine's `snapshot` and of `node:fs`
+   * meanwhile. The file appears, or replaces an older one, only after a trial has restored it, which needs room for a copy of the state.
+   * @throws MemberError, `failed` if the file does not restore; the errors of the machine's `snapshot` and of `node:fs`
    */
   backup(file: string): Promise<void> {
     const { member, runner } = this.run;
     return this.track(async () => {
-      await member.read(() => undefined);
+      await member.read(() => this.checkServing());
       await writeBackup(file, runner, this.deps);
     });
   }
@@ -141,7 +145,12 @@ export class DiskMember<State, Command, Result> {
       if (outcome?.kind === "failed") reportFailure(outcome.error);
       const restarts = outcome?.kind === "restart" || (outcome?.kind === "removed" && this.deps.rejoins);
       if (!restarts) await stopped;
-      await Promise.allSettled(this.calls);
+      // A backup has no timeout of its own.
+      const cancel = this.deps.host.clock.setTimer(
+        () => runner.stopWaiting(),
+        member.limits.requestTimeoutMs,
+      );
+      await Promise.allSettled(this.calls).then(cancel);
       try {
         await member.stop();
       } finally {
@@ -155,6 +164,18 @@ export class DiskMember<State, Command, Result> {
       }
       if (this.run.member === member) return;
     }
+  }
+
+  /** Calls must not pile up behind a command that waits for a missing voter. @throws MemberError, definite */
+  private checkServing(): void {
+    const { runner, reporter } = this.run;
+    const { wait } = runner.runs;
+    reporter.checkAgreement();
+    if (wait !== null && this.deps.host.clock.now() - wait.sinceMs > attemptMsMax)
+      throw definiteError(
+        "unreachable",
+        `the command of entry ${wait.index} has thrown, and cannot be rejected until every voter has run it; start the missing voters, or remove them`,
+      );
   }
 
   /** `stop` waits for the call. */
@@ -190,14 +211,16 @@ export class DiskMember<State, Command, Result> {
     }
   }
 
-  private async insist(call: Call, leftMs: () => number): Promise<Uint8Array> {
+  private async insist(call: Call, leftMs: () => number): Promise<Exclude<DiskOutcome, MemberError>> {
     let stampMs: number | null = null;
     // After an attempt with an unknown outcome, no later rejection proves that the command never takes effect.
     let mayHaveHappened = false;
     for (;;) {
-      const { member, runner, clocks } = this.run;
+      const { member, runner, clocks, reporter } = this.run;
       try {
         stampMs ??= await clocks.stamp();
+        await reporter.begin();
+        this.checkServing();
         if (leftMs() <= 0) throw timeout(true);
         if (call.serial === 0 && !runner.hasRoom(call.key, stampMs))
           throw definiteError(
@@ -207,7 +230,9 @@ export class DiskMember<State, Command, Result> {
         const entry = encodeProposal(call, stampMs, mayHaveHappened);
         const { outcomes, at } = await member.propose(entry, { timeoutMs: Math.min(leftMs(), attemptMsMax) });
         const all = await outcomes.catch((cause: unknown) => {
-          throw indeterminateError("failed", `this member failed: ${toError(cause).message}`, { cause });
+          throw cause === dropped
+            ? dropped
+            : indeterminateError("failed", `this member failed: ${toError(cause).message}`, { cause });
         });
         const outcome = all[at];
         if (outcome === undefined || outcome instanceof MemberError) throw outcome ?? timeout(false);

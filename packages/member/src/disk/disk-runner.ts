@@ -2,25 +2,29 @@
  * Runs a disk machine, whose methods are asynchronous, under the member's synchronous loop.
  *
  * The loop only queues work. Commands, commits, queries and the start of a snapshot then run one at a time, in that order, so each sees
- * the state of the log position at which it was queued. The first error of a command or a commit fails all later work.
+ * the state of the log position at which it was queued. An error that is not a rejection fails all later work.
  */
 
 import { toError } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import type {
   Command,
+  ComparisonEntry,
   DurableFlusher,
   DurableState,
+  OutcomeComparison,
   PacedWriter,
   SnapshotReader,
   StateMachine,
 } from "@quorate/machine";
-import { insideAsyncCommand } from "@quorate/machine/command-scope";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import { DamageError } from "../damage.ts";
-import { type DiskOutcome, decodeProposal, IdTable, type Proposal } from "./id-table.ts";
+import { CommandRuns, dropped } from "./command-runs.ts";
+import { type ControlEntry, decodeDiskEntry, encodeControl } from "./disk-entry.ts";
+import { type DiskOutcome, IdTable, type Proposal } from "./id-table.ts";
+import { RunNotes } from "./run-notes.ts";
 import { streamReader, streamWriter } from "./snapshot-streams.ts";
-import { callMachine, machineError, StateFiles, type StateHome } from "./state-files.ts";
+import { machineError, StateFiles, type StateHome } from "./state-files.ts";
 
 /** What the loop takes for a command's result: the place where its outcome will be. */
 export type Ticket = { readonly outcomes: Promise<readonly DiskOutcome[]>; readonly at: number };
@@ -30,6 +34,7 @@ const queuedMax = 2048;
 const throttleMs = 2;
 /** Synchronous methods would never let the event loop run. */
 const sliceMs = 10;
+const noOutcome = new Uint8Array(0);
 
 export class DiskRunner implements StateMachine<Ticket>, DurableState {
   readonly durable: DurableState = this;
@@ -37,53 +42,78 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
     encode: () => new Uint8Array(0),
     decode: () => ({ outcomes: Promise.resolve([]), at: 0 }),
   };
+  readonly home: StateHome;
+  readonly clock: MemberClock;
+  readonly runs: CommandRuns;
+  readonly comparison: OutcomeComparison;
+  hasDropped = false;
   appliedIndex = 0;
   appliedTerm = 0;
   durableIndex = 0;
-  bufferedBytes = 0;
   pendingRecords = 0;
+  private uncommittedBytes = 0;
+  private readonly notes: RunNotes;
   private onFailure: (error: Error) => void = () => undefined;
-  private readonly home: StateHome;
-  private readonly clock: MemberClock;
   private files: StateFiles | null = null;
-  private ids = new IdTable();
   private sidecars = new Map<string, Uint8Array>();
   private flusher: DurableFlusher | null = null;
   private flushes = 0;
   private queued = 0;
   private tail: Promise<unknown> = Promise.resolve();
+  private closing: Promise<void> | null = null;
   private failure: Error | null = null;
   private sliceEndMs = 0;
   /** Set while a snapshot is read or restored. No commit begins meanwhile. */
   private held: Promise<void> | null = null;
+  /** Resolves when the stream of the latest snapshot that has begun is closed. */
+  private reading: Promise<void> = Promise.resolve();
 
-  private constructor(home: StateHome, clock: MemberClock) {
+  private constructor(home: StateHome, clock: MemberClock, notes: RunNotes) {
     this.home = home;
     this.clock = clock;
+    this.notes = notes;
+    this.runs = new CommandRuns({
+      spec: home.spec,
+      notes,
+      now: () => clock.now(),
+      durableIndex: () => this.durableIndex,
+      rest: () => (clock.now() >= this.sliceEndMs ? this.rest() : null),
+      untilUnread: () => this.reading,
+    });
+    this.comparison = this.runs.comparison;
   }
 
   /** @throws what `StateFiles.open` throws */
   static async open(home: StateHome, clock: MemberClock): Promise<DiskRunner> {
-    const runner = new DiskRunner(home, clock);
-    await runner.load();
+    await home.disk.createDirectory(home.stateDir);
+    const runner = new DiskRunner(home, clock, await RunNotes.open(home.disk, home.stateDir));
+    await runner.load().catch(async (error: unknown) => {
+      await runner.notes.close();
+      throw error;
+    });
     return runner;
   }
 
   private async load(): Promise<void> {
-    this.ids = new IdTable();
-    this.files = await StateFiles.open(this.home, ({ index, term, sidecars, nowMs, rows }) => {
+    const { runs } = this;
+    runs.ids = new IdTable();
+    this.files = await StateFiles.open(this.home, ({ index, term, sidecars, nowMs, rows, comparison }) => {
       this.advance(index, term);
       this.durableIndex = index;
       this.sidecars = new Map(sidecars);
-      this.ids.load(nowMs, rows);
+      runs.ids.load(nowMs, rows);
+      runs.comparison.state = comparison ?? null;
     });
+    runs.noteCommit(this.durableIndex);
+    runs.comparison.onChange(true);
   }
 
   /** Waits for the queued work, and closes the machine. */
   close(): Promise<void> {
-    const closed = this.tail.then(() => this.closeFiles());
-    this.tail = closed.catch(() => undefined);
-    return closed;
+    this.stopWaiting();
+    this.closing ??= this.tail.then(() => this.closeFiles()).finally(() => this.notes.close());
+    this.tail = this.closing.catch(() => undefined);
+    return this.closing;
   }
 
   private async closeFiles(): Promise<void> {
@@ -94,10 +124,11 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
 
   // --- the queue
 
-  private enqueue<Value>(work: (files: StateFiles) => Promise<Value>): Promise<Value> {
+  private enqueue<Value>(work: (files: StateFiles) => Promise<Value>, isRestore = false): Promise<Value> {
     const done = this.tail.then(async () => {
       if (this.clock.now() >= this.sliceEndMs) await this.rest();
       if (this.failure !== null) throw this.failure;
+      if (this.hasDropped && !isRestore) throw dropped;
       if (this.files === null) throw definiteError("stopped", "this member has stopped");
       return work(this.files);
     });
@@ -106,12 +137,13 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
   }
 
   /** For work that leaves the state unknown if it fails. */
-  private change<Value>(work: (files: StateFiles) => Promise<Value>): Promise<Value> {
-    return this.enqueue((files) =>
+  private change<Value>(work: (files: StateFiles) => Promise<Value>, isRestore = false): Promise<Value> {
+    const guarded = (files: StateFiles): Promise<Value> =>
       work(files).catch((error: unknown) => {
-        throw this.fail(toError(error));
-      }),
-    );
+        this.hasDropped ||= error === dropped;
+        throw error === dropped ? error : this.fail(toError(error));
+      });
+    return this.enqueue(guarded, isRestore);
   }
 
   /** Passes the failure to `listener`, also one that has happened already. */
@@ -134,42 +166,69 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
   // --- commands and queries
 
   checkCommand(command: Uint8Array): void {
-    decodeProposal(command);
+    decodeDiskEntry(command);
+  }
+
+  encode(entry: ComparisonEntry): Uint8Array {
+    return encodeControl(entry);
+  }
+
+  compareAs(member: number): void {
+    this.comparison.self = member;
+  }
+
+  get digestDueMs(): number | undefined {
+    return this.home.spec.digest && this.runs.digestDueMs;
+  }
+
+  /** The verdict is further on in the log, so the loop must not be held back meanwhile. */
+  get isWaiting(): boolean {
+    return this.runs.wait !== null;
+  }
+
+  get bufferedBytes(): number {
+    return this.isWaiting ? 0 : this.uncommittedBytes;
+  }
+
+  stopWaiting(): void {
+    this.runs.verdicts.setClosed(true);
+  }
+
+  /** Notes what an entry says about commands that have thrown, ahead of its turn in the queue. */
+  preview(data: Uint8Array): Proposal | ControlEntry {
+    const entry = decodeDiskEntry(data);
+    if (entry.kind === "report") this.runs.verdicts.take({ kind: "passed", index: entry.index });
+    else if (entry.kind === "passed" || entry.kind === "rejected") this.runs.verdicts.take(entry);
+    return entry;
   }
 
   /** Whether the ledger has room for this ID. */
   hasRoom(id: string, stampMs: number): boolean {
-    return this.ids.ledger.hasRoom(id, stampMs);
+    return this.runs.ids.ledger.hasRoom(id, stampMs);
   }
 
   throttle(): number | null {
-    return this.queued < queuedMax ? null : throttleMs;
+    return this.queued < queuedMax || this.isWaiting ? null : throttleMs;
   }
 
   apply(commands: readonly Command[]): readonly Ticket[] {
-    const proposals = commands.map(({ data, index }) => ({ index, proposal: decodeProposal(data) }));
-    for (const { data } of commands) this.bufferedBytes += data.length;
+    const { runs } = this;
+    const entries = commands.map((command) => ({ command, entry: this.preview(command.data) }));
+    for (const { data } of commands) this.uncommittedBytes += data.length;
     this.pendingRecords += commands.length;
     this.queued += commands.length;
-    const outcomes = this.change(async ({ state }) => {
+    const outcomes = this.change(async (files) => {
       const all: DiskOutcome[] = [];
-      for (const { index, proposal } of proposals) {
+      for (const { command, entry } of entries) {
         if (this.clock.now() >= this.sliceEndMs) await this.rest();
-        all.push(this.ids.admit(proposal) ?? (await this.run(state, proposal, index)));
+        if (entry.kind === "mark" || entry.kind === "report") await runs.compare(files, entry, command.index);
+        all.push(entry.kind === "command" ? await runs.run(files, command, entry) : noOutcome);
         this.queued--;
       }
+      await runs.notePassed();
       return all;
     });
     return commands.map((_, at) => ({ outcomes, at }));
-  }
-
-  private async run(state: unknown, proposal: Proposal, index: number): Promise<DiskOutcome> {
-    const { spec } = this.home;
-    const context = { index, nowMs: this.ids.ledger.nowMs };
-    const result = await callMachine(spec, `apply of entry ${index}`, () =>
-      insideAsyncCommand(() => spec.apply(state, proposal.command, context)),
-    );
-    return this.ids.record(proposal, result);
   }
 
   /** Runs a query after everything that is queued. */
@@ -183,6 +242,11 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
         throw error;
       }
     });
+  }
+
+  /** Runs `work`, which must not reject, after everything that is queued, while the machine is closed. */
+  whileClosed(work: () => Promise<void>): Promise<void> {
+    return this.change((files) => this.runs.reopen(files, work));
   }
 
   // --- commits
@@ -223,21 +287,26 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
   /** The caller has counted it in `flushes`. */
   private beginCommit(isForSnapshot: boolean): void {
     this.flusher?.beforeFlush();
-    const { appliedIndex, appliedTerm: term, bufferedBytes } = this;
+    const { appliedIndex, appliedTerm: term, uncommittedBytes, runs } = this;
     // A new cluster's first snapshot is not in the log yet. After a crash, the state must still count as empty.
     const index = isForSnapshot && appliedIndex === 1 ? this.durableIndex : appliedIndex;
     const sidecars = new Map(this.sidecars);
     this.pendingRecords = 0;
     void this.change(async (files) => {
-      const { nowMs } = this.ids.ledger;
-      await files.commit({ index, term, sidecars, nowMs, rows: this.ids.takeNewRows() });
+      const {
+        ids,
+        comparison: { state: comparison },
+      } = runs;
+      const fields = { index, term, sidecars, nowMs: ids.ledger.nowMs, rows: ids.takeNewRows() };
+      await files.commit(comparison === null ? fields : { ...fields, comparison });
+      runs.noteCommit(index);
       this.durableIndex = index;
-      this.bufferedBytes = Math.max(0, this.bufferedBytes - bufferedBytes);
+      this.uncommittedBytes = Math.max(0, this.uncommittedBytes - uncommittedBytes);
     })
       .then(() => null, toError)
       .then((error) => {
         this.flushes--;
-        this.flusher?.flushEnded(error);
+        this.flusher?.flushEnded(error === dropped ? null : error);
       });
   }
 
@@ -255,14 +324,16 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
 
   /** Commits, and reads that commit. */
   snapshot(): SnapshotReader {
-    if (this.held !== null) {
-      const busy = Object.assign(new Error("a backup is being written"), { code: "busy" });
-      return streamReader(Promise.reject(busy), () => undefined);
-    }
+    if (this.held !== null)
+      return streamReader(Promise.reject(busy("a backup is being written")), () => undefined);
     this.flushes++;
     this.beginCommit(true);
     const release = this.hold();
-    const opening = this.enqueue((files) => files.snapshot());
+    const { held } = this;
+    const opening = this.enqueue((files) => {
+      this.reading = Promise.resolve(held ?? undefined);
+      return files.snapshot();
+    }).catch((error: unknown) => Promise.reject(error === dropped ? busy(dropped.message) : toError(error)));
     return streamReader(
       opening.then(({ chunks }) => chunks),
       () => void opening.then((stream) => stream.close()).then(release, release),
@@ -279,11 +350,16 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
         await this.change(async () => {
           await this.closeFiles();
           await this.load();
-          this.bufferedBytes = 0;
-          this.pendingRecords = 0;
-        });
+          [this.uncommittedBytes, this.pendingRecords, this.queued, this.hasDropped] = [0, 0, 0, false];
+          this.runs.verdicts.setClosed(false);
+        }, true);
       },
       () => release(),
     );
   }
+}
+
+/** An error with this code fails only the snapshot. */
+function busy(message: string): Error {
+  return Object.assign(new Error(message), { code: "busy" });
 }

@@ -5,19 +5,22 @@
 
 import { definiteError } from "@quorate/foundation/member-error";
 import { diskIdentityOf } from "@quorate/machine/identity";
-import { asStorageError, DataDirectory, DataPaths, DiskError } from "@quorate/storage";
+import { asStorageError, DataDirectory, DataPaths, DiskError, joinPath } from "@quorate/storage";
 import { assembleMember, closeLinks } from "../assemble.ts";
 import { DamageError } from "../damage.ts";
 import { namesToJoin } from "../discovery/settings.ts";
 import type { Host } from "../host.ts";
 import { clusterIdOf } from "../ids.ts";
+import { OutcomeReporter } from "../machine/outcome-reporter.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import { placeOfState, type RepairableState } from "../repair/repairable-state.ts";
 import type { StartPlan } from "../start.ts";
+import { trialName } from "./backup-file.ts";
 import { ClockCheck } from "./clock-check.ts";
 import { DiskMember, type DiskRun } from "./disk-member.ts";
 import { DiskRunner } from "./disk-runner.ts";
 import { type AnySpec, setStateAside } from "./state-files.ts";
+import { ThrowPoll } from "./throw-poll.ts";
 
 export async function startDiskMember(
   host: Host,
@@ -49,7 +52,10 @@ export async function startDiskMember(
   const open: StartPlan<NodeSettings, DiskRun>["open"] = async (identified, seams) => {
     // A second process must not touch the files of a running member.
     const runner = await directory
-      .whileLocked(() => DiskRunner.open(home, clock))
+      .whileLocked(async () => {
+        await disk.removeTree(joinPath(home.stateDir, trialName));
+        return DiskRunner.open(home, clock);
+      })
       .catch(async (error: unknown) => {
         await closeLinks(seams);
         throw error instanceof DiskError ? asStorageError(error) : error;
@@ -57,7 +63,9 @@ export async function startDiskMember(
     try {
       const member = await assembleMember({ ...identified, stateMachine: runner }, seams);
       runner.reportFailure((error) => member.fail("this member cannot continue", error));
-      return { member, runner, clocks: new ClockCheck(member, host) };
+      const poll = new ThrowPoll(member, runner.runs, clock);
+      const clocks = new ClockCheck(member, host, (request) => poll.respond(request));
+      return { member, runner, clocks, reporter: new OutcomeReporter(member, runner, clock) };
     } catch (error) {
       await runner.close().catch(() => undefined);
       throw error;

@@ -2,7 +2,8 @@
  * Makes the commands of a disk machine take effect once: their log entries, and the ledger of their results.
  *
  * ```
- * entry   format · flag (a retry) · time · serial number · key · the command, as a value
+ * entry     format · flag (a retry) · time · serial number · key · the command, as a value
+ * outcome   0 · why the result has no encoding, or 1 · the result, or 2 · why the command was rejected
  * ```
  *
  * With the serial number 0, the key is the caller's ID. A call without an ID takes a free *lane* of its member, and the lane's next
@@ -13,16 +14,27 @@ import { errorMessage } from "@quorate/foundation";
 import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
-import { CommandLedger, findIdProblem, outcomeLifetimeMs, readValue, writeValue } from "@quorate/machine";
+import {
+  CommandLedger,
+  findIdProblem,
+  messageOf,
+  outcomeLifetimeMs,
+  readValue,
+  reviveError,
+  writeValue,
+} from "@quorate/machine";
 import type { Random } from "@quorate/raft";
+import type { Thrown } from "./verdicts.ts";
 
 const format = 1;
+const outcomeKind = { unencodable: 0, returned: 1, rejected: 2 } as const;
 
 /** A call of `propose`, with its encoded command. */
 export type Call = { readonly key: string; readonly serial: number; readonly command: Uint8Array };
 
 /** A decoded log entry. `check` is the serial number, or for an ID the command's checksum. */
 export type Proposal = {
+  readonly kind: "command";
   readonly isRetry: boolean;
   readonly stampMs: number;
   readonly isLane: boolean;
@@ -34,8 +46,8 @@ export type Proposal = {
 /** A row of the ledger, as commit records store it. */
 export type IdRow = readonly [isLane: boolean, key: string, atMs: number, check: number, outcome: Uint8Array];
 
-/** For {@link resultOf}, or why the command has not run. */
-export type DiskOutcome = Uint8Array | MemberError;
+/** For {@link resultOf}: an outcome, or what a rejected command has thrown here. Otherwise why the command has not run. */
+export type DiskOutcome = Uint8Array | { readonly cause: unknown } | MemberError;
 
 /** Names the calls of one member. */
 export class Proposer {
@@ -90,14 +102,48 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
   ];
   const encoded = reader.rest();
   const command = readValue(new ByteReader(encoded));
-  return { isRetry, stampMs, isLane: serial > 0, key, check: serial || crc32(encoded), command };
+  return {
+    kind: "command",
+    isRetry,
+    stampMs,
+    isLane: serial > 0,
+    key,
+    check: serial || crc32(encoded),
+    command,
+  };
 }
 
-/** @throws MemberError `failed` if the result had no encoding */
-export function resultOf(outcome: Uint8Array): unknown {
+export function encodeResult(result: unknown): Uint8Array {
+  try {
+    return writeValue(new ByteWriter().varint(outcomeKind.returned), "its result", result).copy();
+  } catch (error) {
+    return new ByteWriter().varint(outcomeKind.unencodable).text(errorMessage(error)).copy();
+  }
+}
+
+export function encodeRejection(thrown: Thrown): Uint8Array {
+  return writeValue(new ByteWriter().varint(outcomeKind.rejected), "the error", thrown).copy();
+}
+
+/** The checksum of {@link encodeResult}. Logs store it, so no error's text counts. */
+export function sumOf(outcome: Uint8Array): number {
+  return outcome[0] === outcomeKind.returned ? crc32(outcome) : 1;
+}
+
+/** @throws MemberError `command-failed`; `failed` if the result had no encoding */
+export function resultOf(outcome: Exclude<DiskOutcome, MemberError>): unknown {
+  if (!(outcome instanceof Uint8Array)) throw commandFailed(messageOf(outcome.cause), outcome.cause);
   const reader = new ByteReader(outcome);
-  if (reader.flag()) return readValue(reader);
-  throw indeterminateError("failed", `the command has taken effect, but ${reader.exactText()}`);
+  const kind = reader.varint();
+  if (kind === outcomeKind.returned) return readValue(reader);
+  if (kind === outcomeKind.unencodable)
+    throw indeterminateError("failed", `the command has taken effect, but ${reader.exactText()}`);
+  const { message, error } = readValue(reader) as Thrown;
+  throw commandFailed(message, reviveError(message, error));
+}
+
+function commandFailed(message: string, cause: unknown): MemberError {
+  return definiteError("command-failed", `the command failed: ${message}`, { cause });
 }
 
 /** The ledger, and its rows since the last commit. */
@@ -135,17 +181,10 @@ export class IdTable {
     return null;
   }
 
-  record({ isLane, key, check }: Proposal, result: unknown): Uint8Array {
-    let outcome: Uint8Array;
-    try {
-      outcome = writeValue(new ByteWriter().flag(true), "its result", result).copy();
-    } catch (error) {
-      outcome = new ByteWriter().flag(false).text(errorMessage(error)).copy();
-    }
+  record({ isLane, key, check }: Proposal, outcome: Uint8Array): void {
     const row = [isLane, key, this.ledger.nowMs, check, outcome] as const;
     this.add(row);
     this.newRows.push(row);
-    return outcome;
   }
 
   private add([isLane, key, atMs, check, outcome]: IdRow): void {

@@ -6,18 +6,21 @@ import { cp, open } from "node:fs/promises";
 import { join, resolve, sep } from "node:path";
 import { definiteError } from "@quorate/foundation/member-error";
 import { conflictOf, diskIdentityOf } from "@quorate/machine/identity";
+import { EntryType } from "@quorate/raft";
 import { DataDirectory, DataPaths, LogStore } from "@quorate/storage";
 import { randomIncarnation } from "../cluster/bootstrap.ts";
-import { type RescueReport, rescue } from "../cluster/rescue.ts";
+import { entriesAfter, type RescueReport, rescue } from "../cluster/rescue.ts";
 import type { Host } from "../host.ts";
 import { clusterIdOf, memberIdOf } from "../ids.ts";
 import { makeDirectory, withNewLog } from "../new-directory.ts";
 import { memberLimitsDefault } from "../options.ts";
+import { decodeEnvelope } from "../replica/envelope.ts";
 import { OfflineReplica } from "../replica/offline-replica.ts";
 import type { NewMember } from "../replica/roster.ts";
 import { readMemberIdentityOn } from "../stored-identity.ts";
 import { readBackup } from "./backup-file.ts";
 import { DiskRunner } from "./disk-runner.ts";
+import { RunNotes } from "./run-notes.ts";
 import type { AnySpec } from "./state-files.ts";
 
 /** The only member of the new cluster. */
@@ -68,9 +71,21 @@ export async function rescueDiskMember(
     await disk.syncTree(draft.stateDir);
     const source = await LogStore.open(disk, logCopy, { identity: { ...stored, clusterId: former } });
     try {
-      return await found(host, spec, settings, draft, (runner, log, self) =>
-        rescue(source, log, runner, self, sessionsMax, { birth: randomIncarnation(host.random), former }),
-      );
+      return await found(host, spec, settings, draft, (runner, log, self) => {
+        // A command that has thrown must not wait for its verdict.
+        for (const entries of entriesAfter(
+          Math.max(runner.appliedIndex, source.storage.firstIndex() - 1),
+          source,
+        ))
+          for (const { type, data } of entries) {
+            const envelope = type === EntryType.normal && data.length > 0 ? decodeEnvelope(data) : null;
+            if (envelope?.kind === "command") runner.preview(envelope.payload);
+          }
+        return rescue(source, log, runner, self, sessionsMax, {
+          birth: randomIncarnation(host.random),
+          former,
+        });
+      });
     } finally {
       await source.close();
     }
@@ -126,5 +141,6 @@ async function found<Value>(
     return value;
   } finally {
     await runner.close();
+    await RunNotes.remove(host.disk, stateDir);
   }
 }

@@ -157,6 +157,7 @@ export class Engine implements LoopContext {
       onDamagedEntry: (index) => (this.damagedEntry = index),
     });
     this.node = new RawNode(coreConfig(deps, this.snapshotter.storage));
+    replica.beginReplay(deps.id, this.node.lastIndex);
     this.tailGuard = new TailGuard(this, incarnation, deps.isRestarted);
     this.leadership = new LeadershipWatch(this.node.term);
     this.heartbeats = new HeartbeatWatch(deps.timing.heartbeatTicks * tickMs, (peers, lateMs) =>
@@ -217,6 +218,7 @@ export class Engine implements LoopContext {
     const wasRunning = this.state === "running";
     this.state = "stopping";
     this.end(() => indeterminateError("stopped", "this member is stopping"));
+    this.replica.durable?.stopWaiting?.();
     if (wasRunning) await this.writer.drained();
     await this.snapshotter.idle();
     await this.flusher.settle();

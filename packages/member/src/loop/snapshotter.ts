@@ -324,7 +324,7 @@ export class Snapshotter {
     const news = replica.applied - this.lastIndex;
     const isDue =
       news >= limits.snapshotEntries || (news > 0 && nowMs - this.lastAtMs >= limits.snapshotAgeMs);
-    if (isDue) void this.take();
+    if (isDue && replica.mayBeStored(this.loop.node.lastIndex)) void this.take();
   }
 
   /**
@@ -548,6 +548,7 @@ export class Snapshotter {
    */
   async restore(snapshot: Snapshot, hardState: HardState | null): Promise<void> {
     this.views.releaseAll();
+    this.loop.replica.durable?.stopWaiting?.();
     while (this.working !== null) await this.working;
     const replacing = this.replace(snapshot, hardState);
     this.working = replacing.then(

@@ -92,7 +92,7 @@ export class StateFlusher {
     if (durable === null) return;
     for (;;) {
       await this.quiet();
-      if (this.hasFailed || this.loop.replica.applied <= durable.durableIndex) return;
+      if (this.hasFailed || this.loop.replica.applied <= durable.durableIndex || !this.mayFlush) return;
       this.flush();
     }
   }
@@ -117,7 +117,11 @@ export class StateFlusher {
   }
 
   private get mayFlush(): boolean {
-    return this.durable?.isFlushing === false || this.durable?.isCommitFull === true;
+    const { durable, loop } = this;
+    return (
+      (durable?.isFlushing === false || durable?.isCommitFull === true) &&
+      loop.replica.mayBeStored(loop.node.lastIndex)
+    );
   }
 
   private flush(): void {

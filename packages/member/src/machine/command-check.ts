@@ -9,6 +9,7 @@ import type { MachineOutcome, MachineRunner } from "@quorate/machine";
 import type { MemberClock } from "../clock.ts";
 import type { CallOptions, Member } from "../member.ts";
 import { CommandGate } from "./command-gate.ts";
+import type { OutcomeReporter } from "./outcome-reporter.ts";
 import type { VersionSwitch } from "./version-switch.ts";
 
 /** Passes commands on in the order of their calls, once the machine has begun and the members have them. */
@@ -16,6 +17,7 @@ export class CommandCheck {
   private readonly member: Member<MachineOutcome>;
   private readonly runner: MachineRunner;
   private readonly versionSwitch: VersionSwitch;
+  private readonly reporter: OutcomeReporter;
   private readonly gate: CommandGate;
   private isChecking = false;
   /** The outcome of the last check: the version, and why each of its commands must wait; or why there was no check. */
@@ -29,7 +31,9 @@ export class CommandCheck {
     runner: MachineRunner,
     clock: MemberClock,
     versionSwitch: VersionSwitch,
+    reporter: OutcomeReporter,
   ) {
+    this.reporter = reporter;
     this.member = member;
     this.runner = runner;
     this.versionSwitch = versionSwitch;
@@ -76,6 +80,7 @@ export class CommandCheck {
       if (!runner.hasBegun) await member.proposeFor(undefined, runner.encode(begin), { timeoutMs });
       const version = runner.activeVersion;
       this.found = { version, lacking: await this.versionSwitch.findLacking(version) };
+      await this.reporter.begin();
     } catch (error) {
       this.found =
         error instanceof MemberError ? error : definiteError("failed", String(error), { cause: error });

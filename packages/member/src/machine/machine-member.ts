@@ -9,6 +9,7 @@ import {
   findIdProblem,
   type MachineOutcome,
   type MachineRunner,
+  reviveError,
   runQuery,
 } from "@quorate/machine";
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
@@ -18,6 +19,7 @@ import { type CallOptions, type Member, type ReadOptions, untilAborted } from ".
 import { CommandCheck } from "./command-check.ts";
 import { CommandClock } from "./command-clock.ts";
 import { CommandGate } from "./command-gate.ts";
+import { OutcomeReporter } from "./outcome-reporter.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
 /** Options of a typed machine's `propose`. */
@@ -38,7 +40,7 @@ export type ProposeArguments<Command, Options = ProposeOptions> =
 /** A session of a typed machine. Its commands are retried until their outcome is known, and take effect once. */
 export type MachineSession<Commands> = AsyncDisposable & {
   /**
-   * Like {@link MachineMember.propose}. If a repeated command had thrown, its error has only the message.
+   * Like {@link MachineMember.propose}. If a repeated command had thrown, `cause` is an `Error` with the name, message and data of the first.
    * @throws MemberError also `session-expired`
    */
   propose<Name extends keyof Commands & string>(
@@ -62,6 +64,7 @@ export class MachineMember<State, Commands> {
   private readonly versionSwitch: VersionSwitch;
   private readonly commandClock: CommandClock;
   private readonly check: CommandCheck;
+  private readonly reporter: OutcomeReporter;
   private waitingReads = 0;
 
   /** Use `startMember`. @internal */
@@ -77,7 +80,8 @@ export class MachineMember<State, Commands> {
     this.clock = clock;
     this.gate = new CommandGate(clock, member.limits.proposalsMax);
     this.versionSwitch = new VersionSwitch(member, runner, clock, this.gate);
-    this.check = new CommandCheck(member, runner, clock, this.versionSwitch);
+    this.reporter = new OutcomeReporter(member, runner, clock);
+    this.check = new CommandCheck(member, runner, clock, this.versionSwitch, this.reporter);
     const clockCheck = new ClockCheck(member, { clock, wallNow }, (request) =>
       this.versionSwitch.respond(request),
     );
@@ -93,7 +97,7 @@ export class MachineMember<State, Commands> {
   /**
    * Runs a command on every member, under the active version, and resolves with a copy of its result.
    * @throws MemberError `command-failed` if the command threw, with that error as `cause`; `version-inactive` if only a version that is
-   * not active yet has it, or a running member lacks it; `invalid`; and the errors of `Member.propose`, whose `definite` shows whether a retry is safe
+   * not active yet has it, or a running member lacks it; `refused` while the voters' outcomes differ; `invalid`; and the errors of `Member.propose`, whose `definite` shows whether a retry is safe
    */
   propose<Name extends keyof Commands & string>(
     name: Name,
@@ -115,7 +119,10 @@ export class MachineMember<State, Commands> {
         definiteError("invalid", "read takes a function of the state, such as (state) => state.count"),
       );
     if (this.runner.needsMigration(this.runner.machine)) return this.readMigrated(query, options);
-    return this.member.read(() => this.runner.query(query), options);
+    return this.member.read(() => {
+      this.reporter.checkAgreement();
+      return this.runner.query(query);
+    }, options);
   }
 
   /** Opens a session, whose commands take effect exactly once. */
@@ -174,7 +181,7 @@ export class MachineMember<State, Commands> {
     const { clock, member, runner } = this;
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options;
     const deadlineMs = clock.now() + timeoutMs;
-    await member.read(() => undefined, options);
+    await member.read(() => this.reporter.checkAgreement(), options);
     if (!runner.needsMigration(runner.machine)) return runner.query(query);
     if (this.waitingReads >= member.limits.readsMax)
       throw definiteError("too-many-requests", `${this.waitingReads} reads are waiting for a migrated state`);
@@ -208,6 +215,7 @@ export class MachineMember<State, Commands> {
         "invalid",
         `the machine has no command ${name}; it has ${Object.keys(commands).join(", ")}`,
       );
+    this.reporter.checkAgreement();
     const problem = id === undefined ? null : findIdProblem(id);
     if (problem !== null) throw definiteError("invalid", problem);
     // A machine gets a time only after a command has needed it.
@@ -251,7 +259,7 @@ export class MachineMember<State, Commands> {
       return this.send(name, inputOf(entry), options, propose, true);
     }
     throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {
-      cause: outcome.cause,
+      cause: "cause" in outcome ? outcome.cause : reviveError(outcome.message, outcome.error),
     });
   }
 

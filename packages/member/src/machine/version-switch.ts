@@ -98,6 +98,8 @@ export class VersionSwitch {
   async saveSwitch(): Promise<void> {
     const { switchCount } = this.runner;
     if (switchCount === this.snapshotSwitchCount) return;
+    // A replay must get to the logged checksums first.
+    await this.member.read(() => undefined, { consistency: "stale" });
     // The first call may join a snapshot that began before the switch.
     await this.member.snapshot();
     await this.member.snapshot();

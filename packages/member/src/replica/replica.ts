@@ -6,25 +6,22 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
-import { ByteWriter, encodeText, equalBytes } from "@quorate/foundation/bytes";
-import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
-import { ByteReader, decodeText } from "@quorate/foundation/record-reader";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import type {
   Command,
   DurableState,
   PacedWriter,
-  ResultCodec,
   SnapshotPurpose,
   SnapshotReader,
   SnapshotWriter,
   StateMachine,
 } from "@quorate/machine";
 import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
-import { copyBytes } from "../given-bytes.ts";
 import { errorOfResult } from "./checked-machine.ts";
 import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";
 import { concatenate, encodeHead, type Head, ReplicaWriter, readerOf, sidecarNames } from "./replica-head.ts";
 import { Roster } from "./roster.ts";
+import { SessionResults, unstoredResult } from "./session-results.ts";
 import { SessionTable } from "./session-table.ts";
 
 /** The outcome of an applied entry, for its waiting caller. */
@@ -61,9 +58,6 @@ type SessionCommandEnvelope = Extract<Envelope, { kind: "session-command" }>;
 /** A line of the results while its command waits for the machine. */
 type Line = Applied & { result: unknown; error: MemberError | null };
 
-/** What a session stores in place of a result that its codec rejects. */
-const unstoredResult = encodeText("\0quorate: no result");
-
 /** The replicated state of one member: the machine, the sessions and the roster. */
 export class Replica<Result> {
   readonly roster = new Roster();
@@ -75,7 +69,7 @@ export class Replica<Result> {
   /** Finds the {@link Command.recipient} of a proposal. */
   recipientOf: (origin: Origin) => unknown = () => null;
   private readonly machine: StateMachine<Result>;
-  private readonly codec: ResultCodec<Result>;
+  private readonly sessionResults: SessionResults<Result>;
   private readonly sessionsMax: number;
   /** Place of the entry applied last. */
   private readonly appliedAt = { index: 0, term: 0 };
@@ -90,11 +84,13 @@ export class Replica<Result> {
   /** The positions of the commits in progress, oldest first. */
   private flushingPlaces: DurablePlace[] = [];
   private flushedPlace: DurablePlace | null = null;
+  /** The end of the log at the start, if the machine checks its outcomes against the log. */
+  private replayEnd = 0;
 
   constructor(machine: StateMachine<Result>, sessionsMax: number) {
     this.machine = machine;
     this.durable = machine.durable ?? null;
-    this.codec = machine.results ?? defaultResultCodec<Result>();
+    this.sessionResults = new SessionResults(machine.results);
     this.sessionsMax = sessionsMax;
     this.sessions = new SessionTable(sessionsMax);
     this.durable?.entrust({
@@ -111,6 +107,21 @@ export class Replica<Result> {
   /** Term of the entry applied last. */
   get appliedTerm(): number {
     return this.appliedAt.term;
+  }
+
+  /** Called when the member `id` starts with a log that ends at `lastIndex`. */
+  beginReplay(id: NodeId, lastIndex: number): void {
+    if (this.machine.compareAs === undefined) return;
+    this.machine.compareAs(id);
+    this.replayEnd = lastIndex;
+  }
+
+  /**
+   * Whether the state may be stored, in a log that ends at `lastIndex`. A replay with other code must first get to the logged checksums,
+   * or the former code could not repeat it.
+   */
+  mayBeStored(lastIndex: number): boolean {
+    return this.applied >= Math.min(this.replayEnd, lastIndex) && this.durable?.hasDropped !== true;
   }
 
   /** Sets where a bootstrapped replica begins. */
@@ -283,7 +294,13 @@ export class Replica<Result> {
   private takeCommand(entry: Entry, { kind, origin, payload }: CommandEnvelope, results: Line[]): void {
     // Every member keeps the result of a session's command.
     const recipient = kind === "command" ? this.recipientOf(origin) : undefined;
-    this.commands.push({ index: entry.index, term: entry.term, data: payload, recipient });
+    this.commands.push({
+      index: entry.index,
+      term: entry.term,
+      data: payload,
+      recipient,
+      proposer: origin.member,
+    });
     results.push(lineOf(entry, origin, undefined, null));
   }
 
@@ -293,7 +310,12 @@ export class Replica<Result> {
     if (verdict.kind === "execute") {
       this.takeCommand(entry, envelope, results);
       if (!this.flush(results)) return false;
-      this.sessions.record(session, number, this.encodeResult(results[results.length - 1] as Line));
+      const { result, error } = results[results.length - 1] as Line;
+      this.sessions.record(
+        session,
+        number,
+        error === null ? this.sessionResults.store(result as Result) : unstoredResult,
+      );
     } else if (verdict.kind === "repeat") {
       results.push(this.repeatResult(entry, origin, verdict.result));
     } else if (verdict.kind === "old") {
@@ -306,24 +328,12 @@ export class Replica<Result> {
     return true;
   }
 
-  /** The command has taken effect, so a failure here must not stop the member, which would fail again in every replay. */
-  private encodeResult({ result, error }: Line): Uint8Array {
-    try {
-      return error === null ? copyBytes("a result", this.codec.encode(result as Result)) : unstoredResult;
-    } catch {
-      return unstoredResult;
-    }
-  }
-
   private repeatResult(entry: Entry, origin: Origin, stored: Uint8Array): Line {
-    let cause: unknown;
     try {
-      if (!equalBytes(stored, unstoredResult)) return lineOf(entry, origin, this.codec.decode(stored), null);
+      return lineOf(entry, origin, this.sessionResults.load(stored), null);
     } catch (error) {
-      cause = error;
+      return lineOf(entry, origin, undefined, error as MemberError);
     }
-    const text = `the command has taken effect, but its session could not store the result for a retry; return bytes or JSON data, or give the state machine a codec as results`;
-    return lineOf(entry, origin, undefined, indeterminateError("invalid", text, { cause }));
   }
 
   /**
@@ -459,24 +469,6 @@ function fingerprint(bytes: Uint8Array): string {
   let hash = 0x811c9dc5;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
   return hash.toString(16).padStart(8, "0");
-}
-
-function defaultResultCodec<Result>(): ResultCodec<Result> {
-  return {
-    encode(result) {
-      if (result instanceof Uint8Array) return new ByteWriter().varint(0).raw(result).copy();
-      return new ByteWriter()
-        .varint(1)
-        .raw(encodeText(JSON.stringify(result) ?? "null"))
-        .copy();
-    },
-    decode(bytes) {
-      const reader = new ByteReader(bytes);
-      const isBytes = reader.varint() === 0;
-      const rest = reader.rest();
-      return (isBytes ? rest.slice() : JSON.parse(decodeText(rest))) as Result;
-    },
-  };
 }
 
 /** Whether the machine reports that this member lacks something, in which case the commands are not at fault. */

@@ -54,6 +54,8 @@ export type DiskFile = {
   readSync(buffer: Uint8Array, position: number): number;
   /** Writes all of `bytes` at `position`, or rejects; then any part may be there. Durable only after `datasync()`. */
   write(bytes: Uint8Array, position: number): Promise<void>;
+  /** As `write()`, for a few bytes that must not cost a trip to a thread. Absent where that is no faster. @internal */
+  writeSync?(bytes: Uint8Array, position: number): void;
   /**
    * As `write()` and then `datasync()`, for these bytes alone and in one system call. The file must still have the name
    * under which it was opened. Absent where it is no faster, or less durable.

@@ -336,6 +336,16 @@ class NodeFile implements DiskFile {
     return filled;
   }
 
+  writeSync(bytes: Uint8Array, position: number): void {
+    const handle = this.opened();
+    try {
+      for (let done = 0; done < bytes.length;)
+        done += fs.writeSync(handle, bytes, done, bytes.length - done, position + done);
+    } catch (error) {
+      throw diskError(this.path, error);
+    }
+  }
+
   async write(bytes: Uint8Array, position: number): Promise<void> {
     await this.writeTo(this.opened(), bytes, position);
   }

@@ -1,0 +1,73 @@
+/**
+ * The checksum of what a command of a typed machine has done: its result, and each change with the path of its object.
+ *
+ * Logs store these checksums, so the rules must not change. A rewrite of a command that has the same effect should keep its checksum.
+ * So a write of the value that was there does not count, and the order of changes counts only where it orders a container.
+ */
+
+import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
+import { type Change, ChangeKind, entryOf } from "./change.ts";
+import type { Transaction } from "./transaction.ts";
+import { writePrimitive } from "./value-codec.ts";
+import type { View } from "./view.ts";
+
+const scratch = new ByteWriter();
+
+/** Extends a checksum by a 32-bit number. */
+export function mix(sum: number, value: number): number {
+  const product = Math.imul(((sum << 5) | (sum >>> 27)) ^ value, 0x9e37_79b1);
+  return ((product ^ (product >>> 15)) + 1) | 0;
+}
+
+/** Collects the checksum of one command. Its transaction must track origins. */
+export class EffectChecksum {
+  sum = 0;
+
+  /** Adds the encoding of the result, and then that of the new objects. */
+  readonly addBytes = (bytes: Uint8Array): void => {
+    this.sum = mix(this.sum, crc32(bytes));
+  };
+
+  addPrimitive(value: unknown): void {
+    this.sum = withPrimitive(this.sum, value);
+  }
+
+  /** Adds an object of the state to which a new one refers. */
+  addKept(transaction: Transaction, value: object): void {
+    this.sum = mix(this.sum, pathSum(transaction, transaction.viewOf(value) as View));
+  }
+
+  /** Adds changes that are not performed yet. Returns those that add objects, in the order in which these must be encoded. */
+  addChanges(transaction: Transaction, changes: readonly Change<View>[]): Change<View>[] {
+    const adding: { readonly change: Change<View>; readonly sum: number }[] = [];
+    for (const change of changes) {
+      const { view, kind, key, value, stored, addsObject } = change;
+      const isOverwrite = kind === ChangeKind.set && !change.isInsertion;
+      if (isOverwrite && Object.is(entryOf(view.target, key), stored?.target ?? value)) continue;
+      let sum = withPrimitive(mix(pathSum(transaction, view), kind), key);
+      if (stored !== null) sum = mix(sum, pathSum(transaction, stored));
+      else if (!addsObject) sum = withPrimitive(sum, value);
+      if (!isOverwrite) sum = view.orderSum = mix(view.orderSum, sum);
+      this.sum = (this.sum + sum) | 0;
+      if (addsObject) adding.push({ change, sum });
+    }
+    return adding.sort((one, other) => one.sum - other.sum).map(({ change }) => change);
+  }
+}
+
+function withPrimitive(sum: number, value: unknown): number {
+  if (typeof value === "number" && Object.is(value | 0, value)) return mix(sum, value);
+  writePrimitive(scratch.reset(), value);
+  return mix(~sum, crc32(scratch.bytes, 0, 0, scratch.length));
+}
+
+/** Of the keys under which the command has first found an object. Paths may be long, so this needs no stack. */
+function pathSum(transaction: Transaction, view: View): number {
+  if (view.pathSum !== null) return view.pathSum;
+  const origins = [transaction.originOf(view)];
+  for (let parent = origins[0]?.parent; parent?.pathSum === null; parent = origins.at(-1)?.parent)
+    origins.push(transaction.originOf(parent));
+  let sum = origins.at(-1)?.parent?.pathSum ?? 0;
+  for (const origin of origins.reverse()) sum = origin.view.pathSum = withPrimitive(sum, origin.key);
+  return sum;
+}
