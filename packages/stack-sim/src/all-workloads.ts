@@ -17,6 +17,7 @@ import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
 import { writesWorkload } from "./operators/recovery/writes.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
+import { ownMembersInvariants } from "./own-members/member-run.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
 import { consulCatalogWorkload } from "./workloads/consul/consul-catalog.ts";
@@ -71,7 +72,7 @@ export const allWorkloads: readonly Workload[] = [
 
 /** Titles by invariant ID. */
 export const stackInvariants: ReadonlyMap<string, string> = new Map(
-  [runInvariants, ...allWorkloads.map(({ invariants }) => invariants)].flatMap((titles) =>
-    Object.entries(titles),
+  [runInvariants, ownMembersInvariants, ...allWorkloads.map(({ invariants }) => invariants)].flatMap(
+    (titles) => Object.entries(titles),
   ),
 );

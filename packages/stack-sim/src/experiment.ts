@@ -11,15 +11,20 @@ import {
   ScenarioError,
 } from "@quorate/sim";
 import { stackInvariants } from "./all-workloads.ts";
+import { caseOf, ownMembersPlan } from "./own-members/plan.ts";
 import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { describeOverlaps } from "./run/overlaps.ts";
 import { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
 
 /** Of this many consecutive seeds, one is a whole-stack run. */
 const stackEverySeeds = 2;
+/** Of this many consecutive seeds, the one with this odd remainder runs members of `startMember`. */
+const ownMembersEverySeeds = 30;
+const ownMembersRemainder = 23;
 
 /**
  * Extends the store's experiment: every second seed, and every seed of the flavours `stack` and `coordination`, runs the whole stack.
+ * One seed in 30, and every seed of the flavour `own-members`, runs members of `startMember`.
  * `trace` receives only the first whole-stack run, and so neither its repetition nor the runs that shrink it.
  */
 export function withWholeStack(core: Experiment, trace: Trace | null = null): Experiment {
@@ -38,9 +43,13 @@ export function withWholeStack(core: Experiment, trace: Trace | null = null): Ex
     titles: new Map([...core.titles, ...stackInvariants]),
     plan(seed, options = {}) {
       if (options.flavour === "coordination") return coordinationPlan(seed, options);
-      const isDrawn =
-        options.flavour === undefined && options.hasFaults !== false && seed % stackEverySeeds === 0;
-      return isDrawn || options.flavour === "stack" ? stackPlan(seed, options) : core.plan(seed, options);
+      if (options.flavour === "own-members") return ownMembersPlan(seed, seed, options);
+      const isDrawn = options.flavour === undefined && options.hasFaults !== false;
+      if (isDrawn && seed % ownMembersEverySeeds === ownMembersRemainder)
+        return ownMembersPlan(seed, Math.floor(seed / ownMembersEverySeeds), options);
+      return (isDrawn && seed % stackEverySeeds === 0) || options.flavour === "stack"
+        ? stackPlan(seed, options)
+        : core.plan(seed, options);
     },
   };
 }
@@ -51,7 +60,7 @@ function checked(scenario: Scenario): Scenario {
   if (Object.keys(thresholds).length > 0)
     throw new ScenarioError("thresholds", thresholds, "whole-stack runs are not measured; leave it out");
   try {
-    workloadsOf(plan);
+    if (caseOf(plan) === null) workloadsOf(plan);
   } catch (error) {
     throw new ScenarioError("", null, (error as RangeError).message);
   }

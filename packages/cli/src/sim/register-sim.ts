@@ -76,7 +76,7 @@ results.`,
     .option("--no-faults", "inject no faults")
     .option(
       "--flavour <name>",
-      "the kind of run: stack, coordination, core, the name of one situation, or none (default: random)",
+      "the kind of run: stack, coordination, own-members, core, the name of one situation, or none (default: random)",
     )
     .option("--twice", "run every seed twice to check determinism (default: one seed in 21)")
     .option("--search", "check every core-only history for linearizability (default: one history in 15)")

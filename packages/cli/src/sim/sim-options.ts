@@ -85,7 +85,7 @@ export function replayFlags(options: SimOptions): string {
 }
 
 /** The flavours in which every seed runs the whole stack. */
-export const wholeStackFlavours: readonly string[] = ["stack", "coordination"];
+export const wholeStackFlavours: readonly string[] = ["stack", "coordination", "own-members"];
 
 export function isWholeStack(flavour: string | undefined): boolean {
   return flavour !== undefined && wholeStackFlavours.includes(flavour);

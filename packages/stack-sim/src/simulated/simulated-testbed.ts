@@ -394,7 +394,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
 const stopped = "an operator has stopped it";
 
 /** A server's machine. While the server is disabled, faults neither select nor start it. */
-class SimulatedMachine implements ServerMachine {
+export class SimulatedMachine implements ServerMachine {
   /** Takes the orders of `quorate init` for the latest process. */
   init: InitHandler | null = null;
   readonly machine: Machine;
@@ -414,6 +414,8 @@ class SimulatedMachine implements ServerMachine {
   isEnabled = false;
   lastExit: string | null = null;
   server: Server | null = null;
+  /** What the machine runs in place of a server. */
+  program: ((host: StoreHost, gate: ProcessGate) => Promise<Running>) | null = null;
   /** The thresholds of the next start. */
   readonly thresholds: ReturnType<typeof drawThresholds>;
   private readonly testbed: SimulatedTestbed;
@@ -519,6 +521,7 @@ class SimulatedMachine implements ServerMachine {
     const { testbed, name } = this;
     this.server = null;
     const host = this.makeHost(gate);
+    if (this.program !== null) return this.program(host, gate);
     const listener = testbed.world.listen?.(this.describeProcess(host)) ?? null;
     this.listener = listener;
     const { assignments } = readArguments(

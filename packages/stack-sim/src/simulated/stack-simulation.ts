@@ -3,9 +3,12 @@
  */
 
 import { errorStack } from "@quorate/foundation";
+import { loadMachineModules } from "@quorate/member/node";
 import type { ListenToProcess, Plan, RunReport, RunVerdict } from "@quorate/sim";
 import { FaultDriver, pickInRotation, type World } from "@quorate/sim";
 import { encryptionOperator } from "../operators/encryption/encryption.ts";
+import { MemberRun } from "../own-members/member-run.ts";
+import { caseOf } from "../own-members/plan.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
 import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
 import { withOverlaps } from "../run/overlaps.ts";
@@ -67,6 +70,7 @@ export class StackSimulation {
 
   async run(): Promise<RunReport> {
     const { time } = this.world;
+    await loadMachineModules();
     this.testbed.clock.setTimer(() => {
       this.drive().then(
         () => (this.verdict ??= { kind: "pass" }),
@@ -112,6 +116,9 @@ export class StackSimulation {
 
   private async drive(): Promise<void> {
     const { plan, testbed, recorder, faults, world } = this;
+    const roundFaults = { begin: () => faults.start(testbed.clock.now()), end: () => faults.end() };
+    const planted = caseOf(plan);
+    if (planted !== null) return new MemberRun(testbed, plan, planted).run(roundFaults);
     const context = {
       testbed,
       recorder,
@@ -126,10 +133,7 @@ export class StackSimulation {
     if (!workloads.includes(encryptionOperator)) await encryptionOperator.prepare?.(context);
     const run = new ClusterRun(context, workloads);
     await run.start(testbed.machines.slice(0, plan.members));
-    const isRolledBack = await run.round(plan.safetyMs, {
-      begin: () => faults.start(testbed.clock.now()),
-      end: () => faults.end(),
-    });
+    const isRolledBack = await run.round(plan.safetyMs, roundFaults);
     if (!isRolledBack) return;
     // The rollback has suspended the checks of these operators.
     const rechecked = new Set(["auth", "encryption", "backups", "archive"]);
