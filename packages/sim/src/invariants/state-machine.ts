@@ -19,12 +19,15 @@ export function makeD1(): Checker {
   return {
     id: "D1",
     title: "the machine is deterministic",
-    kinds: ["applied", "machine-strayed"],
+    kinds: ["applied", "machine-strayed", "machine-threw"],
     see(observation) {
       if (observation.kind === "machine-strayed") {
         strayed.add(observation.what);
         return null;
       }
+      // A typed machine's members also compare changes that no digest has shown yet.
+      if (observation.kind === "machine-threw" && observation.message.startsWith("the outcomes of entries"))
+        return `member ${observation.node} found that ${observation.message.split(". ")[0]}: the machine is not deterministic${hint(strayed)}`;
       if (observation.kind !== "applied" || observation.digest === "") return null;
       const { node, digest, entry } = observation;
       const first = firsts.get(entry.index);

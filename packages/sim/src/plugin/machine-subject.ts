@@ -7,6 +7,7 @@ import {
   type MachineOutcome,
   MachineRunner,
   type Member,
+  OutcomeReporter,
   type SourcedEvent,
   type StateMachine,
   VersionSwitch,
@@ -63,8 +64,10 @@ export function makeMachineSubject(
       const { stateMachine } = machine;
       const member = await assembleMember({ ...settings, stateMachine, onEvent }, seams);
       tested.set(member, machine);
-      if (machine.machine instanceof MachineRunner)
+      if (machine.machine instanceof MachineRunner) {
         new VersionSwitch(member as Member<MachineOutcome>, machine.machine, seams.clock).start();
+        void new OutcomeReporter(member, machine.machine, seams.clock).begin();
+      }
       return { member, storeMember: null };
     },
     makeWorkload(world, plan) {

@@ -54,6 +54,7 @@ export class TestedMachine {
       digest: () => this.digest(),
       ...(results === undefined ? {} : { results }),
       checkCommand: (command) => machine.checkCommand?.(command),
+      compareAs: (member) => machine.compareAs?.(member),
     };
   }
 
@@ -92,8 +93,8 @@ export class TestedMachine {
       this.see({ kind: "applied", entry, digest: index === last.index ? digest : "" });
     }
     for (const [position, { index, data }] of commands.entries()) {
-      // The members propose a switch themselves, so no client expects its result.
-      if (this.definition.typed !== undefined && decodeEntry(data).request.kind === "switch") continue;
+      // The members propose switches, marks and reports themselves, so no client expects their results.
+      if (this.definition.typed !== undefined && decodeEntry(data).request.kind !== "command") continue;
       const output = results[position];
       const result = this.guard("results.encode", () => resultText(this.machine, output), index);
       this.see({ kind: "machine-result", index, data, result, output });
