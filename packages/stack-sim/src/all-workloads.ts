@@ -17,7 +17,7 @@ import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
 import { writesWorkload } from "./operators/recovery/writes.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
-import { ownMembersInvariants } from "./own-members/member-run.ts";
+import { ownMembersInvariants } from "./own-members/invariants.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
 import { consulCatalogWorkload } from "./workloads/consul/consul-catalog.ts";

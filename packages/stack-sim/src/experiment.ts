@@ -11,6 +11,7 @@ import {
   ScenarioError,
 } from "@quorate/sim";
 import { stackInvariants } from "./all-workloads.ts";
+import { memberDriver } from "./own-members/member-run.ts";
 import { caseOf, ownMembersPlan } from "./own-members/plan.ts";
 import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { describeOverlaps } from "./run/overlaps.ts";
@@ -29,10 +30,12 @@ const ownMembersRemainder = 23;
  */
 export function withWholeStack(core: Experiment, trace: Trace | null = null): Experiment {
   let runs = 0;
-  const makeRun = (plan: Plan, { listen }: RunOptions) =>
-    plan.workload.kind === "stack"
-      ? new StackSimulation(plan, runs++ === 0 ? trace : null, listen?.(plan))
-      : null;
+  const makeRun = (plan: Plan, { listen }: RunOptions) => {
+    if (plan.workload.kind !== "stack") return null;
+    const planted = caseOf(plan);
+    const driver = planted && memberDriver(plan, planted);
+    return new StackSimulation(plan, runs++ === 0 ? trace : null, listen?.(plan), null, driver);
+  };
   const run = { ...core.run, makeRun };
   return {
     ...core,

@@ -4,28 +4,31 @@
 
 import { pause } from "@quorate/foundation";
 import { type MemberEvent, type MemberLimits, memberIdOf } from "@quorate/member";
+import { loadMachineModules } from "@quorate/member/node";
 import type { Plan, RandomStream } from "@quorate/sim";
 import { type RoundFaults, RunAborted } from "../run/cluster-run.ts";
 import type { Recorder } from "../run/round.ts";
 import type { SimulatedMachine, SimulatedTestbed } from "../simulated/simulated-testbed.ts";
+import type { Driver } from "../simulated/stack-simulation.ts";
 import { addressOf, type CallEnd, MemberProcesses, type TokenMember } from "./member-processes.ts";
 import type { Case } from "./plan.ts";
 import { TokenCallers } from "./token-callers.ts";
 import { type Append, type Flaw, plantedError } from "./token-machines.ts";
-
-export const ownMembersInvariants = {
-  XY1: "a machine's commands and reads are linearizable: an acknowledged command takes effect once, and a rejected one never",
-  XY2: "a member whose outcomes differ is reported, and stops",
-  XY3: "a correct member of a correct majority is never reported",
-  XY4: "a disk machine's command fails if it throws on every voter, and not if a member has run it",
-};
 
 const report = /outcomes of entries/;
 const recoveryMsMax = 60_000;
 /** On a healed cluster, a checksum is in the log after this time. */
 const settleMs = 3000;
 
-export class MemberRun {
+/** Drives a plan's run with this case. */
+export function memberDriver(plan: Plan, planted: Case): Driver {
+  return {
+    prepare: loadMachineModules,
+    drive: (testbed, faults) => new MemberRun(testbed, plan, planted).run(faults),
+  };
+}
+
+class MemberRun {
   private readonly testbed: SimulatedTestbed;
   private readonly recorder: Recorder;
   private readonly plan: Plan;

@@ -3,14 +3,11 @@
  */
 
 import { errorStack } from "@quorate/foundation";
-import { loadMachineModules } from "@quorate/member/node";
 import type { ListenToProcess, Plan, RunReport, RunVerdict } from "@quorate/sim";
 import { FaultDriver, pickInRotation, type World } from "@quorate/sim";
 import { encryptionOperator } from "../operators/encryption/encryption.ts";
-import { MemberRun } from "../own-members/member-run.ts";
-import { caseOf } from "../own-members/plan.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
-import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
+import { ClusterRun, type RoundFaults, RunAborted } from "../run/cluster-run.ts";
 import { withOverlaps } from "../run/overlaps.ts";
 import { type Recorder, undecidedMark, type Workload } from "../run/round.ts";
 import { operatorPercents, runKinds } from "../run-kinds.ts";
@@ -19,6 +16,12 @@ import { SimulatedTestbed } from "./simulated-testbed.ts";
 
 /** Receives the trace of a run: the workloads' notes and the servers' log lines. It must not affect the run. */
 export type Trace = (atMs: number, source: string, text: string) => void;
+
+/** Takes the place of the servers and their workloads. `prepare` runs in real time. */
+export type Driver = {
+  prepare(): Promise<void>;
+  drive(testbed: SimulatedTestbed, faults: RoundFaults): Promise<void>;
+};
 
 /** The rounds' own limits end every run long before this. */
 const runUsMax = 3_600_000_000;
@@ -32,6 +35,7 @@ export class StackSimulation {
   private readonly marks = new Map<string, number>();
   private readonly calls = { ok: 0, refused: 0, unknown: 0 };
   private readonly workloads: readonly Workload[] | null;
+  private readonly driver: Driver | null;
   private verdict: RunVerdict | null = null;
 
   /** `workloads` replace those that the plan names. @throws RangeError for a plan that names an unknown workload or fault */
@@ -40,7 +44,9 @@ export class StackSimulation {
     trace: Trace | null = null,
     listen: ListenToProcess | null = null,
     workloads: readonly Workload[] | null = null,
+    driver: Driver | null = null,
   ) {
+    this.driver = driver;
     this.plan = plan;
     this.workloads = workloads;
     const log =
@@ -70,7 +76,7 @@ export class StackSimulation {
 
   async run(): Promise<RunReport> {
     const { time } = this.world;
-    await loadMachineModules();
+    await this.driver?.prepare();
     this.testbed.clock.setTimer(() => {
       this.drive().then(
         () => (this.verdict ??= { kind: "pass" }),
@@ -117,8 +123,7 @@ export class StackSimulation {
   private async drive(): Promise<void> {
     const { plan, testbed, recorder, faults, world } = this;
     const roundFaults = { begin: () => faults.start(testbed.clock.now()), end: () => faults.end() };
-    const planted = caseOf(plan);
-    if (planted !== null) return new MemberRun(testbed, plan, planted).run(roundFaults);
+    if (this.driver !== null) return this.driver.drive(testbed, roundFaults);
     const context = {
       testbed,
       recorder,
