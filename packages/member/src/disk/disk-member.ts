@@ -105,9 +105,16 @@ export class DiskMember<State, Command, Result> {
     return await this.track(() =>
       this.limited(options, true, async (leftMs) => {
         await member.read(() => this.checkServing(), options);
-        return runner.query((state) =>
-          leftMs() > 0 ? query(state as State) : Promise.reject(timeout(true)),
-        );
+        let hasBegun = false;
+        try {
+          return await runner.query((state) => {
+            hasBegun = true;
+            return leftMs() > 0 ? query(state as State) : Promise.reject(timeout(true));
+          });
+        } catch (cause) {
+          if (hasBegun || cause instanceof MemberError) throw cause;
+          throw definiteError("failed", `this member failed: ${toError(cause).message}`, { cause });
+        }
       }),
     );
   }
