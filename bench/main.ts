@@ -57,6 +57,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     tracing: ["the CPU time of a write with and without tracing", ""],
     transport: ["the peer codec and a TCP link", "[SECONDS]"],
     typed: ["snapshots and migrations of a typed machine", "[--records LIST]"],
+    outcomes: ["the cost of comparing the outcomes of members", "[--turns N] [--only TEXT]"],
   } as const),
 );
 

@@ -1,6 +1,8 @@
 /** Commands of a disk machine that throw: on every voter, on some, and while voters are missing. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { memberIdOf } from "@quorate/member";
 import { rescueMember } from "@quorate/member/node";
@@ -152,3 +154,19 @@ test("a rescue passes rejected commands, and one that has no verdict", options, 
   assert.equal(await rescued.propose("third", patient), 3);
   await assert.rejects(rescued.propose("bad"), rejected);
 });
+
+test(
+  "a recorded directory with commit record 2, marks, reports and verdicts replays",
+  options,
+  async (context) => {
+    const cluster = await ownMembers(context, ["a"]);
+    mkdirSync(cluster.dirOf("a"));
+    execFileSync("tar", ["-xzf", `${import.meta.dirname}/disk-machine-2.tgz`, "-C", cluster.dirOf("a")]);
+    const machine = listMachine({
+      apply: ({ items }, item) => items.push(item),
+      digest: ({ items }) => items.join(),
+    });
+    const a = await cluster.start("a", machine, { peers: { a: "127.0.0.1:26120" } });
+    assert.deepEqual(await itemsOf(a), ["first", "second", "third"]);
+  },
+);

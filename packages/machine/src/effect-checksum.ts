@@ -2,16 +2,18 @@
  * The checksum of what a command of a typed machine has done: its result, and each change with the path of its object.
  *
  * Logs store these checksums, so the rules must not change. A rewrite of a command that has the same effect should keep its checksum.
- * So a write of the value that was there does not count, and the order of changes counts only where it orders a container.
+ * So only the last write of an entry counts, if it changes it, and the order of changes counts only where it orders a container.
  */
 
 import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
-import { type Change, ChangeKind, entryOf } from "./change.ts";
+import { type Change, ChangeKind } from "./change.ts";
 import type { Transaction } from "./transaction.ts";
 import { writePrimitive } from "./value-codec.ts";
 import type { View } from "./view.ts";
 
 const scratch = new ByteWriter();
+/** Keys are hashed in place, which takes a fraction of the time of their encoding. */
+const shortTextMax = 64;
 
 /** Extends a checksum by a 32-bit number. */
 export function mix(sum: number, value: number): number {
@@ -43,7 +45,6 @@ export class EffectChecksum {
     for (const change of changes) {
       const { view, kind, key, value, stored, addsObject } = change;
       const isOverwrite = kind === ChangeKind.set && !change.isInsertion;
-      if (isOverwrite && Object.is(entryOf(view.target, key), stored?.target ?? value)) continue;
       let sum = withPrimitive(mix(pathSum(transaction, view), kind), key);
       if (stored !== null) sum = mix(sum, pathSum(transaction, stored));
       else if (!addsObject) sum = withPrimitive(sum, value);
@@ -51,12 +52,18 @@ export class EffectChecksum {
       this.sum = (this.sum + sum) | 0;
       if (addsObject) adding.push({ change, sum });
     }
-    return adding.sort((one, other) => one.sum - other.sum).map(({ change }) => change);
+    if (adding.length > 1) adding.sort((one, other) => one.sum - other.sum);
+    return adding.map(({ change }) => change);
   }
 }
 
 function withPrimitive(sum: number, value: unknown): number {
   if (typeof value === "number" && Object.is(value | 0, value)) return mix(sum, value);
+  if (typeof value === "string" && value.length <= shortTextMax) {
+    let next = mix(sum, ~value.length);
+    for (let at = 0; at < value.length; at++) next = Math.imul(next ^ value.charCodeAt(at), 0x0100_0193);
+    return mix(next, 0);
+  }
   writePrimitive(scratch.reset(), value);
   return mix(~sum, crc32(scratch.bytes, 0, 0, scratch.length));
 }
@@ -64,8 +71,11 @@ function withPrimitive(sum: number, value: unknown): number {
 /** Of the keys under which the command has first found an object. Paths may be long, so this needs no stack. */
 function pathSum(transaction: Transaction, view: View): number {
   if (view.pathSum !== null) return view.pathSum;
-  const origins = [transaction.originOf(view)];
-  for (let parent = origins[0]?.parent; parent?.pathSum === null; parent = origins.at(-1)?.parent)
+  const own = transaction.originOf(view);
+  const known = own.parent === null ? 0 : own.parent.pathSum;
+  if (known !== null) return (view.pathSum = withPrimitive(known, own.key));
+  const origins = [own];
+  for (let parent = own.parent; parent?.pathSum === null; parent = origins.at(-1)?.parent ?? null)
     origins.push(transaction.originOf(parent));
   let sum = origins.at(-1)?.parent?.pathSum ?? 0;
   for (const origin of origins.reverse()) sum = origin.view.pathSum = withPrimitive(sum, origin.key);

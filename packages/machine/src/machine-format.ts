@@ -66,6 +66,11 @@ export function encodeEntry(request: MachineRequest, initial: Uint8Array | null 
   return writer.varint(conditionalSwitchKind).varint(request.version).varint(request.changeCount).copy();
 }
 
+/** Whether an entry without an initial state is a mark or a report. */
+export function isComparisonEntry(bytes: Uint8Array): boolean {
+  return bytes[1] === 0 && bytes[2] === comparisonKind;
+}
+
 /** @throws FormatError */
 export function decodeEntry(bytes: Uint8Array): {
   readonly request: MachineRequest;

@@ -27,6 +27,7 @@ import {
   encodeState,
   frameComparison,
   frameLedger,
+  isComparisonEntry,
   type LoggedCommand,
   type MachineRequest,
   StateDecoder,
@@ -54,7 +55,7 @@ type SwitchRequest = Extract<MachineRequest, { kind: "switch" }>;
 const initialBytesMax = 64 * 1024;
 
 /** Stored in logs, as parts of checksums. */
-const failureSums = { threw: 1, rejected: 2, unknown: 3 } as const;
+const failureSums = { threw: 0x7468_7277, rejected: 0x7265_6a63, unknown: 0x756e_6b6e } as const;
 
 /** The member cannot continue with its present code. */
 class MachineVersionError extends Error {
@@ -89,6 +90,7 @@ export function createStateMachine(machine: MachineVersion): StateMachine {
 /** One member's state of a typed machine. */
 export class MachineRunner implements StateMachine<MachineOutcome> {
   readonly results = outcomeCodec;
+  readonly isControl = isComparisonEntry;
   /** The newest version that this member's code has. */
   readonly machine: MachineVersion;
   readonly comparison = new OutcomeComparison();

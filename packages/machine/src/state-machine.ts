@@ -124,6 +124,8 @@ export type StateMachine<Result = unknown> = {
    * @internal
    */
   compareAs?(member: number): void;
+  /** Whether a member has proposed these bytes for that purpose, so that no caller waits for them. @internal */
+  isControl?(command: Uint8Array): boolean;
 };
 
 /** Named byte strings that the member stores with the machine's state. */

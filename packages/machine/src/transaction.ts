@@ -154,13 +154,10 @@ export class Transaction {
 
   /** Where the function has first found an object. Needs {@link trackOrigins}. The state itself has no parent. */
   originOf(view: View): Origin {
-    const { handles, origins } = this.journal;
-    const number = handles.numberOf(view.target) as number;
-    const [parent, key, foundAfter] = (origins ?? []).slice(3 * number, 3 * number + 3) as [
-      object | null,
-      unknown,
-      number,
-    ];
+    const origins = this.journal.origins ?? [];
+    const number = this.journal.handles.numberOf(view.target) as number;
+    const parent = origins[3 * number] as object | null;
+    const [key, foundAfter] = [origins[3 * number + 1], origins[3 * number + 2] as number];
     return { view, parent: parent && (this.viewOf(parent) as View), key, foundAfter, number };
   }
 

@@ -444,7 +444,8 @@ export class Decoder {
   }
 
   readAll(count: number): readonly unknown[] {
-    const roots = Array.from({ length: count }, () => this.read());
+    const roots: unknown[] = [];
+    while (roots.length < count) roots.push(this.read());
     this.readContents();
     return roots;
   }

@@ -20,9 +20,13 @@ export function encodeControl(entry: ControlEntry): Uint8Array {
   return writeValue(new ByteWriter().varint(controlFormat), "the entry", entry).copy();
 }
 
+export function isControlEntry(bytes: Uint8Array): boolean {
+  return bytes[0] === controlFormat;
+}
+
 /** @throws FormatError */
 export function decodeDiskEntry(bytes: Uint8Array): Proposal | ControlEntry {
-  return bytes[0] === controlFormat
+  return isControlEntry(bytes)
     ? (readValue(new ByteReader(bytes.subarray(1))) as ControlEntry)
     : decodeProposal(bytes);
 }

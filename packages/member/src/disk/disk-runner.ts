@@ -20,7 +20,7 @@ import type {
 import { type MemberClock, nextIteration } from "../clock.ts";
 import { DamageError } from "../damage.ts";
 import { CommandRuns, dropped } from "./command-runs.ts";
-import { type ControlEntry, decodeDiskEntry, encodeControl } from "./disk-entry.ts";
+import { type ControlEntry, decodeDiskEntry, encodeControl, isControlEntry } from "./disk-entry.ts";
 import { type DiskOutcome, IdTable, type Proposal } from "./id-table.ts";
 import { RunNotes } from "./run-notes.ts";
 import { streamReader, streamWriter } from "./snapshot-streams.ts";
@@ -42,6 +42,7 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
     encode: () => new Uint8Array(0),
     decode: () => ({ outcomes: Promise.resolve([]), at: 0 }),
   };
+  readonly isControl = isControlEntry;
   readonly home: StateHome;
   readonly clock: MemberClock;
   readonly runs: CommandRuns;

@@ -279,7 +279,9 @@ export class Proposals {
         continue;
       }
       const index = node.lastIndex - batch.length + 1;
-      this.batcher.noteProposed(peer, index, node.lastIndex);
+      // A follower's reports must not make it count as one with clients.
+      if (!batch.every((data) => this.loop.replica.isControl(data)))
+        this.batcher.noteProposed(peer, index, node.lastIndex);
       if (tracer !== null && carried !== null) tracer.accept(carried, index);
       answer({ index, term: node.term });
     }

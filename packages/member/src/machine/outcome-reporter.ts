@@ -34,7 +34,8 @@ export class OutcomeReporter {
   private readonly clock: MemberClock;
   private tick: CancelTimer | null = null;
   private isStepDue = false;
-  private beginning: Promise<void> | null = null;
+  private handshakes: Promise<void> | null = null;
+  private isBeginning = false;
   /** The latest round that was reported since the last tick. Null while a report is in flight. */
   private readonly reported: Record<Topic, number | null> = { outcomes: 0, digests: 0 };
   private dispute: { readonly subject: string; readonly sinceMs: number } | null = null;
@@ -49,8 +50,10 @@ export class OutcomeReporter {
   }
 
   /** Await it before a command. If the members can compare their outcomes, the first mark then precedes that command in the log. */
-  begin(): Promise<void> {
-    return (this.beginning ??= this.beginOnce());
+  async begin(): Promise<void> {
+    if (this.machine.comparison.state !== null) return;
+    await (this.handshakes ??= this.awaitHandshakes());
+    this.markFirst();
   }
 
   /** @throws MemberError `refused` while this member does not know whether it or another voter is wrong */
@@ -63,16 +66,24 @@ export class OutcomeReporter {
       );
   }
 
-  private async beginOnce(): Promise<void> {
+  private async awaitHandshakes(): Promise<void> {
     const { clock, machine, member } = this;
     const deadlineMs = clock.now() + waitMsMax;
-    while (machine.comparison.state === null && member.isRunning) {
-      const protocols = this.protocols;
-      // The command need not wait for the mark, because proposals keep their order.
-      if (protocols.every(knowsComparison)) return void this.propose({ kind: "mark", topic: "outcomes" });
-      if (!protocols.includes(null) || clock.now() >= deadlineMs) return;
+    while (
+      machine.comparison.state === null &&
+      member.isRunning &&
+      this.protocols.includes(null) &&
+      clock.now() < deadlineMs
+    )
       await pause(clock, pollMs);
-    }
+  }
+
+  /** A command need not wait for the mark, because proposals keep their order. */
+  private markFirst(): void {
+    if (this.isBeginning || this.machine.comparison.state !== null) return;
+    if (!this.protocols.every((protocol) => (protocol ?? 0) >= comparisonProtocol)) return;
+    this.isBeginning = true;
+    void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.isBeginning = false));
   }
 
   /** Of each peer's latest handshake. */
@@ -101,11 +112,7 @@ export class OutcomeReporter {
     const { comparison } = machine;
     this.tick = null;
     if (!member.isRunning) return;
-    if (comparison.state === null) {
-      if (member.isLeader && this.protocols.every(knowsComparison))
-        void this.propose({ kind: "mark", topic: "outcomes" });
-      return;
-    }
+    if (member.isLeader) this.markFirst();
     for (const topic of this.topics) {
       const isDue = topic === "outcomes" || clock.now() >= (machine.digestDueMs ?? 0);
       if (member.isLeader && isDue && machine.isWaiting !== true && comparison.needsMark(topic))
@@ -159,8 +166,4 @@ export class OutcomeReporter {
       await pause(clock, 1);
     }
   }
-}
-
-function knowsComparison(protocol: number | null): boolean {
-  return protocol !== null && protocol >= comparisonProtocol;
 }

@@ -371,6 +371,13 @@ export class Replica<Result> {
     return answers.length === commands.length;
   }
 
+  /** Whether an entry's data is the machine's own business, such as the report of a checksum. @throws FormatError */
+  isControl(data: Uint8Array): boolean {
+    if (this.machine.isControl === undefined) return false;
+    const envelope = decodeEnvelope(data);
+    return envelope.kind === "command" && this.machine.isControl(envelope.payload);
+  }
+
   /** The machine's reason to keep a command out of the log; null if the command may be proposed. */
   refusalOf(command: Uint8Array): MemberError | null {
     try {
