@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import { memberIdOf } from "@quorate/member";
 import { rescueMember } from "@quorate/member/node";
 import { until } from "@quorate/testkit";
-import { itemsOf, type ListMember, listMachine, names, ownMembers, patient } from "./own-members.ts";
+import { errorOf, itemsOf, type ListMember, listMachine, names, ownMembers, patient } from "./own-members.ts";
 
 const options = { timeout: 60_000 };
 const rejected = { code: "command-failed", definite: true };
@@ -28,21 +28,21 @@ async function three(context: TestContext, settings = {}) {
 const isRefused = (one: ListMember) =>
   one
     .read(() => false, { timeoutMs: 100 })
-    .catch(({ message }) => /has thrown.*missing voters/.test(message));
+    .catch((error: unknown) => /has thrown.*missing voters/.test(String(error)));
 
 test("a command that throws on every voter fails alone, and is undone", options, async (context) => {
   const { all } = await three(context);
   const items = Array.from({ length: 60 }, (_, at) => (at % 6 === 3 ? `bad ${at}` : `good ${at}`));
   const results = await Promise.allSettled(
-    items.map((item, at) => all[at % 3]?.propose(item, { id: item, ...patient })),
+    items.map(async (item, at) => all[at % 3]?.propose(item, { id: item, ...patient })),
   );
   assert.deepEqual(
-    results.map((result) => result.status === "rejected" && result.reason.cause.constructor),
+    results.map((result) => result.status === "rejected" && (result.reason as Error).cause?.constructor),
     items.map((item) => item.startsWith("bad") && RangeError),
   );
-  const { code, cause } = await all[1].propose("bad 3", { id: "bad 3" }).catch((error) => error);
+  const { code, cause } = await errorOf(all[1].propose("bad 3", { id: "bad 3" }));
   assert.deepEqual(
-    [code, cause.name, cause.message, cause.status],
+    [code, cause.name, cause.message, cause["status"]],
     ["command-failed", "RangeError", "bad 3 is taken", 409],
   );
   const expected = ["first", ...items.filter((item) => item.startsWith("good"))].toSorted();

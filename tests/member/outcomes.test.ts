@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import { isCausedBy } from "@quorate/foundation";
 import { defineMachine } from "@quorate/machine/define";
 import { createStateMachine } from "@quorate/member";
 import { rescueMember, restoreMember } from "@quorate/member/node";
 import { until } from "@quorate/testkit";
-import { itemsOf, listMachine, names, ownMembers, patient } from "./own-members.ts";
+import { errorOf, itemsOf, listMachine, names, ownMembers, patient } from "./own-members.ts";
 
 const options = { timeout: 60_000 };
 
@@ -71,7 +72,8 @@ test("two voters that disagree reject calls until the third decides", options, a
   );
   await c.stop();
   await a.propose("order", "lamp", patient);
-  for (const one of [a, b]) await until(() => one.read(() => false).catch(({ code }) => code === "refused"));
+  for (const one of [a, b])
+    await until(() => one.read(() => false).catch((error: unknown) => isCausedBy(error, "refused")));
   await assert.rejects(a.propose("order", "desk"), { definite: true, message: /start the missing voters/ });
   await cluster.start("c", shop(1));
   assert.match((await b.member.failed).message, /differ from those of the majority/);
@@ -120,9 +122,9 @@ test(
     const cluster = await ownMembers(context, ["a"]);
     for (let run = 0; run < 2; run++) {
       const a = await cluster.start("a", machine);
-      const { cause } = await a.propose("book", undefined, { id: "one", ...patient }).catch((error) => error);
+      const { cause } = await errorOf(a.propose("book", undefined, { id: "one", ...patient }));
       assert.deepEqual(
-        [cause.name, cause.message, cause.status, cause.since],
+        [cause.name, cause.message, cause["status"], cause["since"]],
         ["RangeError", "sold out", 409, new Date(5)],
       );
       await a.member.snapshot();

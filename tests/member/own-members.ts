@@ -1,5 +1,6 @@
 /** Clusters of `startMember` in this process, and a small disk machine for them. */
 
+import assert from "node:assert/strict";
 import {
   cpSync,
   createReadStream,
@@ -14,7 +15,7 @@ import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import type { TestContext } from "node:test";
 import { type DiskMachineSpec, defineDiskMachine } from "@quorate/machine/define-disk";
-import type { DiskMember, Machine, MachineMember } from "@quorate/member";
+import type { DiskMember, Machine, MachineMember, MemberError } from "@quorate/member";
 import { type NodeSettings, startMember } from "@quorate/member/node";
 import { freePorts, scratch } from "@quorate/testkit";
 
@@ -30,7 +31,9 @@ export function listSpec(
   return {
     open(directory) {
       const file = join(directory, "list.json");
-      const [position, ...items] = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : [0];
+      const [position, ...items] = existsSync(file)
+        ? (JSON.parse(readFileSync(file, "utf8")) as [number, ...string[]])
+        : [0];
       return { state: { file, items }, position };
     },
     apply({ items }, item) {
@@ -54,6 +57,15 @@ export type ListMember = DiskMember<List, string, number>;
 export const listMachine = (methods?: Parameters<typeof listSpec>[0]) => defineDiskMachine(listSpec(methods));
 
 export const itemsOf = (one: ListMember): Promise<string[]> => one.read(({ items }) => [...items], patient);
+
+/** Resolves to the error of a call that must fail. */
+export const errorOf = (
+  call: Promise<unknown>,
+): Promise<MemberError & { cause: Error & Record<string, unknown> }> =>
+  call.then(
+    () => assert.fail("the call has succeeded"),
+    (error: unknown) => error as never,
+  );
 
 type Started<Given> =
   Given extends Machine<infer State, infer Commands> ? MachineMember<State, Commands> : ListMember;

@@ -7,9 +7,14 @@
 
 import { ByteWriter, crc32 } from "@quorate/foundation/bytes";
 import { type Change, ChangeKind } from "./change.ts";
-import type { Transaction } from "./transaction.ts";
 import { writePrimitive } from "./value-codec.ts";
 import type { View } from "./view.ts";
+
+/** The part of a transaction that knows where its objects were found. */
+type Transaction = {
+  viewOf(value: object): View | undefined;
+  originOf(view: View): { readonly view: View; readonly parent: View | null; readonly key: unknown };
+};
 
 const scratch = new ByteWriter();
 /** Keys are hashed in place, which takes a fraction of the time of their encoding. */
@@ -78,6 +83,6 @@ function pathSum(transaction: Transaction, view: View): number {
   for (let parent = own.parent; parent?.pathSum === null; parent = origins.at(-1)?.parent ?? null)
     origins.push(transaction.originOf(parent));
   let sum = origins.at(-1)?.parent?.pathSum ?? 0;
-  for (const origin of origins.reverse()) sum = origin.view.pathSum = withPrimitive(sum, origin.key);
+  for (const origin of origins.toReversed()) sum = origin.view.pathSum = withPrimitive(sum, origin.key);
   return sum;
 }

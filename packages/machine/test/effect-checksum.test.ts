@@ -97,7 +97,7 @@ const recordedCommand: Run = (state) => {
 test("checksum: a recorded snapshot and log of comparison 1 replay, and an edited command does not", () => {
   const { snapshot, entries } = JSON.parse(
     readFileSync(new URL("comparison-1.json", import.meta.url), "utf8"),
-  );
+  ) as { snapshot: string; entries: string[] };
   const replay = (run: Run): MachineRunner => {
     const runner = runnerOf(run);
     const writer = runner.restore();

@@ -8,10 +8,10 @@ import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/op
 import { outcomeLifetimeMs } from "@quorate/machine";
 import { rejectionInsideCommand } from "@quorate/machine/command-scope";
 import type { Host } from "../host.ts";
+import type { ClockCheck } from "../machine/clock-check.ts";
 import type { OutcomeReporter } from "../machine/outcome-reporter.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { type BackupSource, writeBackup } from "./backup-file.ts";
-import type { ClockCheck } from "./clock-check.ts";
 import { dropped } from "./command-runs.ts";
 import type { DiskRunner, Ticket } from "./disk-runner.ts";
 import { type Call, type DiskOutcome, encodeProposal, Proposer, resultOf } from "./id-table.ts";

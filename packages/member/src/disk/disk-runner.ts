@@ -142,7 +142,7 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
     const guarded = (files: StateFiles): Promise<Value> =>
       work(files).catch((error: unknown) => {
         this.hasDropped ||= error === dropped;
-        throw error === dropped ? error : this.fail(toError(error));
+        throw error === dropped ? dropped : this.fail(toError(error));
       });
     return this.enqueue(guarded, isRestore);
   }

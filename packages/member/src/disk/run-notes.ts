@@ -43,7 +43,11 @@ export class RunNotes {
       });
     const withheld = await openIfThere(names.withheld);
     const bytes = new Uint8Array((await withheld?.size()) ?? 0);
-    await withheld?.read(bytes, 0).finally(() => withheld.close());
+    try {
+      await withheld?.read(bytes, 0);
+    } finally {
+      await withheld?.close();
+    }
     const reader = new ByteReader(bytes);
     if (withheld !== null && reader.varint() !== format)
       throw new FormatError(`${withheld.path} is of a later release; upgrade this member`);

@@ -5,8 +5,8 @@
 import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import type { MemberClock } from "../clock.ts";
-import type { ClockCheck } from "../disk/clock-check.ts";
 import type { CallOptions, Member } from "../member.ts";
+import type { ClockCheck } from "./clock-check.ts";
 import { CommandGate } from "./command-gate.ts";
 
 const retryMs = 100;

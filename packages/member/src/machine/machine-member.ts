@@ -14,8 +14,8 @@ import {
 } from "@quorate/machine";
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
-import { ClockCheck } from "../disk/clock-check.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
+import { ClockCheck } from "./clock-check.ts";
 import { CommandCheck } from "./command-check.ts";
 import { CommandClock } from "./command-clock.ts";
 import { CommandGate } from "./command-gate.ts";
