@@ -9,6 +9,7 @@ import { ClientError } from "../../client-error.ts";
 import { type CronPart, translateCron } from "./cron-dialect.ts";
 import { dateOf } from "./schedule-state.ts";
 import { type Interval, intervalOf, manualText } from "./timing.ts";
+import { changeBetween, offsetFormat, offsetMs } from "./zone-offsets.ts";
 
 const cachedMax = 8;
 /** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
@@ -146,15 +147,6 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 /** A leap day falls on each weekday within this time. */
 const searchMsMax = 41 * 365 * dayMs;
-const offsetFormats = new Map<string, Intl.DateTimeFormat>();
-
-/** Throws RangeError if there is no such zone. */
-function offsetFormat(timeZone: string): Intl.DateTimeFormat {
-  const format =
-    offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
-  offsetFormats.set(timeZone, format);
-  return format;
-}
 
 /** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */
 class SkippedTimes {
@@ -173,23 +165,13 @@ class SkippedTimes {
     const localMs = local.nextRun(new Date(afterMs + this.offsetMs(afterMs)))?.getTime();
     if (localMs === undefined) return null;
     const [before, after] = [this.offsetMs(localMs - dayMs), this.offsetMs(localMs + dayMs)];
-    let [low, high] = [localMs - after, localMs - before];
+    const [low, high] = [localMs - after, localMs - before];
     if (low >= high || this.offsetMs(low) !== before || this.offsetMs(high) !== after) return null;
-    while (high - low > 1) {
-      const middle = Math.floor((low + high) / 2);
-      if (this.offsetMs(middle) === before) low = middle;
-      else high = middle;
-    }
-    return high > afterMs ? high : null;
+    const changeMs = changeBetween(this.format, low, high);
+    return changeMs > afterMs ? changeMs : null;
   }
 
   private offsetMs(atMs: number): number {
     return offsetMs(this.format, atMs);
   }
-}
-
-/** It does not use `Temporal`, which some builds of Node 26 lack, such as those with a shared ICU. */
-function offsetMs(format: Intl.DateTimeFormat, atMs: number): number {
-  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(format.format(atMs)) ?? [];
-  return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
 }
