@@ -2,7 +2,7 @@
  * The settings of an archive, and their validation.
  */
 
-import { formatDuration } from "@quorate/foundation";
+import { describeMiswrittenOption, formatDuration } from "@quorate/foundation";
 import { describeUnknownOptions, describeUnsetOption } from "@quorate/foundation/options";
 import { settingName } from "@quorate/member/terms";
 import { ArchiveError } from "./archive-error.ts";
@@ -90,6 +90,8 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   const { url, secret, encrypt, credentials = null, autoRecover = false } = settings;
   if (typeof url !== "string" || url === "")
     throw invalid("the archive needs a URL, such as s3://bucket/prefix, or the path of a directory");
+  const miswritten = describeMiswrittenOption({ archive: url });
+  if (miswritten !== null) throw invalid(miswritten);
   if (typeof autoRecover !== "boolean") throw invalid("archive.autoRecover must be true or false");
   const unset = describeUnsetOption(settings, ["secret"], "archive.");
   if (unset !== null) throw invalid(unset);

@@ -4,7 +4,7 @@
 
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
-import type { FullClock } from "@quorate/foundation";
+import { describeMiswrittenOption, type FullClock } from "@quorate/foundation";
 import { describeUnsetOption, type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger, checkText } from "./arguments.ts";
 import type { Random } from "./backoff.ts";
@@ -194,6 +194,8 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
   warnOfUnknownOptions("the client", options, clientOptionNames);
   if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
     throw invalid('no endpoints were given; pass a list, such as endpoints: ["127.0.0.1:2379"]');
+  const miswritten = describeMiswrittenOption({ endpoints: options.endpoints });
+  if (miswritten !== null) throw invalid(miswritten);
   // Node skips a CA that it cannot parse, and the server would then seem to be at fault.
   const ca = options.tls?.ca ?? "";
   if (/\0|[^\n\ufeff]-----BEGIN /.test(typeof ca === "string" ? ca : new TextDecoder().decode(ca)))

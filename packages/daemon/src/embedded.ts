@@ -3,6 +3,7 @@
  */
 
 import { hostname } from "node:os";
+import { describeMiswrittenOption } from "@quorate/foundation";
 import { describeUnsetOption, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
 import { loggerFor, type Server, type ServerOptions, type ServerSettings } from "@quorate/server";
@@ -74,6 +75,8 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
     ...(["dataDir", "walDir", "archive", "rootPassword", "peerSecret"] as const),
   ]);
   if (unset !== null) throw new Error(`the setting ${unset}`);
+  const miswritten = describeMiswrittenOption(all);
+  if (miswritten !== null) throw new Error(`the setting ${miswritten}`);
   const server = defaultServerSettings();
   const given: Partial<ServerSettings> = Object.fromEntries(
     Object.entries(all).filter(([name, value]) => Object.hasOwn(declaredNames, name) && value !== undefined),

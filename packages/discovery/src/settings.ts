@@ -6,6 +6,7 @@ import { homedir, hostname } from "node:os";
 import { join } from "node:path";
 import {
   type Client,
+  ClientError,
   type ClientEvent,
   type ClientOptions,
   clientOptionNames,
@@ -14,7 +15,7 @@ import {
   toClock,
 } from "@quorate/client";
 import { emitWarning } from "@quorate/client/warning";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, describeMiswrittenOption } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 
 /** `ap`: available on every side of a partition. `cp`: consistent; changes need a quorum. */
@@ -101,6 +102,8 @@ export function makeContext(options: RegistryOptions): Context {
     wallNow: true,
   } as const;
   warnOfUnknownOptions<RegistryOptions>("openRegistry", options, { ...clientOptionNames, ...ownNames });
+  const miswritten = describeMiswrittenOption(options);
+  if (miswritten !== null) throw new ClientError("invalid", miswritten);
   const { namespace = "default", mode = null, zone = "", name = `${hostname()}/${process.pid}` } = options;
   const { cacheDir = cacheDirDefault(), random = Math.random, onEvent } = options;
   const clock = toClock(options.clock);

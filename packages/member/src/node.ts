@@ -2,7 +2,7 @@
  * The entry point `@quorate/member/node`: members on Node, with real disks, sockets and time.
  */
 
-import { isCausedBy } from "@quorate/foundation";
+import { describeMiswrittenOption, isCausedBy } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { StateMachine } from "@quorate/machine";
@@ -131,6 +131,7 @@ export async function startMemberOn(
     | StartMachineSettings<unknown, unknown>
     | StartDiskSettings<unknown, unknown, unknown>,
 ): Promise<unknown> {
+  checkPlaces(settings);
   if ("machine" in settings === "stateMachine" in settings)
     throw definiteError("invalid", "give either machine, from defineMachine(), or stateMachine");
   if ("stateMachine" in settings) {
@@ -200,6 +201,12 @@ async function startStateMachine<Result>(
   if (settings.exitOnFailure ?? true) exitWith(member);
   await recordChosenPort(member);
   return member;
+}
+
+/** @throws MemberError `invalid` for a path or an address with quotes or a line break @internal */
+export function checkPlaces(settings: object): void {
+  const miswritten = describeMiswrittenOption(settings);
+  if (miswritten !== null) throw definiteError("invalid", miswritten);
 }
 
 /** Stops `owner` on failure. */
@@ -529,6 +536,7 @@ export type RestoreMemberSettings = Pick<
  * own token, or a directory in use; the machine's errors
  */
 export async function restoreMember(settings: RestoreMemberSettings): Promise<void> {
+  checkPlaces(settings);
   if (!isDiskMachine(settings.machine))
     throw definiteError("invalid", "restoreMember needs machine, from defineDiskMachine()");
   const { restoreDiskMember } = await import("./disk/new-cluster.ts");
@@ -544,6 +552,7 @@ export async function restoreMember(settings: RestoreMemberSettings): Promise<vo
 export async function rescueMember<Result>(
   settings: RescueSettings<Result> | RescueDiskSettings,
 ): Promise<RescueReport> {
+  checkPlaces(settings);
   const { name, token = "quorate", newToken, dataDir, address } = settings;
   if (newToken === token) {
     throw definiteError(

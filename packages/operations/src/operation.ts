@@ -3,6 +3,7 @@
  */
 
 import type { Client } from "@quorate/client";
+import { describeMiswrittenOption } from "@quorate/foundation";
 import { OperationError } from "./operation-error.ts";
 
 /** The part of a `Client` that sends unary requests. Any `Client` will do. */
@@ -26,12 +27,18 @@ export type OperationOptions = {
   readonly onProgress?: (progress: Progress) => void;
 };
 
-/** Runs `work`. Any failure after the signal was aborted becomes an OperationError `aborted` with the given message. */
+/**
+ * Runs `work`. Any failure after the signal was aborted becomes an OperationError `aborted` with the given message.
+ * @throws OperationError `invalid-argument` if a path or an address in `options` has quotes or a line break
+ */
 export async function abortable<Result>(
-  { signal = new AbortController().signal }: Pick<OperationOptions, "signal">,
+  options: Pick<OperationOptions, "signal">,
   message: string,
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
+  const { signal = new AbortController().signal } = options;
+  const miswritten = describeMiswrittenOption(options);
+  if (miswritten !== null) throw new OperationError("invalid-argument", miswritten);
   try {
     signal.throwIfAborted();
     return await work(signal);

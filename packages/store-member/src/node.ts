@@ -7,6 +7,7 @@ import { closeLinks, namesToJoin } from "@quorate/member";
 import { lostMajority } from "@quorate/member/lost-majority";
 import {
   checkPeerCredentials,
+  checkPlaces,
   exitWith,
   type NodeSettings,
   nodeSettingNames,
@@ -78,6 +79,7 @@ export type StartStoreSettings = StoreMemberSettings &
  * @throws MemberError, StoreError, StorageError, TransportError; nothing is left running
  */
 export async function startStoreMember(given: StartStoreSettings): Promise<StoreMember> {
+  checkPlaces(given);
   checkPeerCredentials(given);
   return startStoreMemberOn(makeNodeStoreHost(), given);
 }

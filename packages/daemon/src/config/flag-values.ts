@@ -2,7 +2,7 @@
  * Parses and checks the value of each flag. Checks across flags are in `../settings`.
  */
 
-import { parseDaysMs } from "@quorate/foundation";
+import { findMiswriting, parseDaysMs } from "@quorate/foundation";
 import { configError } from "../daemon-error.ts";
 import type { Assignment, Assignments } from "./assignment.ts";
 import { isEffective } from "./flag.ts";
@@ -133,23 +133,16 @@ function parseWhole(text: string): number {
   return /[.e]/i.test(plain) && !/^0x/i.test(plain) ? Number.NaN : Number(`${sign}1`) * value;
 }
 
-/**
- * Rejects values that are still quoted, or contain a line break. A shell removes quotes, but `docker run --env-file` and
- * manifests do not, so the member would be named `"a"`, quotes included.
- * @throws DaemonError
- */
+/** Rejects values that are still quoted, or contain a line break. @throws DaemonError */
 export function checkWriting(assignments: Assignments): void {
   for (const assignment of assignments.values()) {
     if (assignment.flag.support === "ignored") continue;
-    if (/[\0\r\n]/.test(assignment.text)) {
-      throw configError(
-        `${assignment.spelling} ${JSON.stringify(assignment.text)}: the value contains a line break; save its file with Unix line endings, or write the value on one line`,
-      );
-    }
-    const bare = /^(["'])(.*)\1$/s.exec(assignment.text)?.[2];
-    if (bare === undefined) continue;
+    const found = findMiswriting(assignment.text);
+    if (found === null) continue;
     throw configError(
-      `${describe(assignment)}: the quotes are part of the value here; remove them: ${describe({ ...assignment, text: bare })}`,
+      found.unquoted === null
+        ? `${assignment.spelling} ${JSON.stringify(assignment.text)}: ${found.problem}`
+        : `${describe(assignment)}: ${found.problem}: ${describe({ ...assignment, text: found.unquoted })}`,
     );
   }
 }

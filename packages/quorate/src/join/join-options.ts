@@ -4,6 +4,7 @@
 
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
+import { describeMiswrittenOption } from "@quorate/foundation";
 import { describeUnknownOptions, describeUnsetOption, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { readClusterSecrets, secretLengthMin } from "@quorate/transport/secrets";
@@ -168,6 +169,8 @@ export function checkOptions(options: JoinOptions): void {
   checkTypes(options);
   checkObjects(options);
   checkUnset(options);
+  const miswritten = describeMiswrittenOption(options);
+  if (miswritten !== null) reject(miswritten);
 }
 
 /** A warning is not enough: with a misspelled `peers`, every replica would run every job. */
