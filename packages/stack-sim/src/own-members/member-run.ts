@@ -246,11 +246,13 @@ class MemberRun {
 
   private async runFlaw(): Promise<void> {
     const { members, flawed, reported } = this;
+    // A member that catches up may still get to a marked command.
+    for (const machine of members)
+      await this.insist("X1", `${machine.name} does not serve`, async () =>
+        this.affected.size > 0 ? { kind: "ok", value: null } : this.callers.read(machine),
+      );
     const isSingle = this.affected.size === 0;
-    if (isSingle) {
-      await this.checkServing(members);
-      await this.appendOnce("marked");
-    }
+    if (isSingle) await this.appendOnce("marked");
     if (!this.differs) {
       await this.sleep(settleMs);
       flawed.clear();
@@ -302,7 +304,11 @@ class MemberRun {
     return this.insist("XY2", "a difference is not reported", async () => {
       // Once a majority has stopped, the others may never learn that the reports are committed.
       if (isDone() || 2 * this.reported.size > this.plan.members) return { kind: "ok", value: null };
-      if (kind !== null) await this.callers.append(kind, [this.random.pick(this.members)]);
+      const end = kind && (await this.callers.append(kind, [this.random.pick(this.members)]));
+      // The voters that are left disagree, and one that has stopped cannot decide between them.
+      const isDisputed = end?.kind === "refused" && report.test(end.message);
+      if (isDisputed && this.case.plant === "all" && this.reported.size > 0)
+        return { kind: "ok", value: null };
       const names = (machines: Iterable<SimulatedMachine>): string =>
         [...machines].map(({ name }) => name).join(", ") || "none";
       const message = `differed: ${names(this.affected)}; reported: ${names(this.reported)}`;

@@ -13,6 +13,8 @@ import { Work } from "./work.ts";
 const settleMsMax = 45_000;
 /** How long a platform runs healthy pods until the application must work. */
 const recoveryMsMax = 60_000;
+/** The grace period of the manifests. */
+const manifestGraceMs = 120_000;
 
 export class Deployment {
   /** The processes that exist, the oldest first. */
@@ -196,21 +198,28 @@ export class Deployment {
 
   /** Closes pods at the same time. Those that still run after `graceMs` are killed. */
   async stop(pods: readonly Pod[], graceMs = 30_000): Promise<void> {
-    const { round } = this;
-    const beganMs = round.nowMs;
-    round.note(`closing ${namesOf(pods)}`);
+    this.round.note(`closing ${namesOf(pods)}`);
     const stopOne = async (pod: Pod): Promise<void> => {
-      const ended = new AbortController();
-      this.exitedAtMs.delete(pod.name);
-      const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
-      ended.abort();
-      if (outcome === undefined && graceMs < 30_000) return this.kill(pod);
-      if (outcome !== null && this.serving.length > 0 && beganMs > this.work.faultUntilMs)
-        round.fail("XO2", outcome ?? `${pod.name} does not stop`);
+      const hasEnded = await this.close(pod, graceMs);
+      if (!hasEnded && graceMs < 30_000) return this.kill(pod);
       this.remove(pod);
-      if (outcome !== undefined) pod.settleData("close");
+      if (hasEnded) pod.settleData("close");
     };
     await Promise.all(pods.map(stopOne));
+  }
+
+  /** Closes a pod of a StatefulSet, which keeps its volume. No write may fail because of it. */
+  async terminate(pod: Pod): Promise<void> {
+    this.round.note(`closing ${pod.name}`);
+    await this.close(pod, manifestGraceMs);
+    pod.application.kill();
+  }
+
+  /** Like {@link terminate}, and resolves when a new pod with that volume is ready. Its process begins after `startMs`. */
+  async replace(pod: Pod, startMs: number): Promise<void> {
+    await this.terminate(pod);
+    await this.round.sleep(startMs);
+    await this.untilReady([this.restart(pod, true, true)]);
   }
 
   kill(pod: Pod): void {
@@ -282,6 +291,20 @@ export class Deployment {
     const { round } = this;
     for (const endMs = round.nowMs + limitMs; findObstacle() !== null; await round.sleep(20))
       if (round.nowMs > endMs) return round.fail(invariant, `after ${limitMs / 1000} s, ${findObstacle()}`);
+  }
+
+  /** Resolves to whether `close()` has ended in time, which it must unless the grace period is too short. */
+  private async close(pod: Pod, graceMs: number): Promise<boolean> {
+    const { round } = this;
+    const [beganMs, ended] = [round.nowMs, new AbortController()];
+    this.exitedAtMs.delete(pod.name);
+    const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
+    ended.abort();
+    if (outcome === undefined && graceMs >= 30_000)
+      round.fail("XO5", `close() of ${pod.name} has not ended after ${graceMs / 1000} s`);
+    if (typeof outcome === "string" && this.serving.length > 0 && beganMs > this.work.faultUntilMs)
+      round.fail("XO2", outcome);
+    return outcome !== undefined;
   }
 
   private create(

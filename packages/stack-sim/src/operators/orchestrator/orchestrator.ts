@@ -1,5 +1,5 @@
 /**
- * An orchestrator that deploys and scales an application of temporary replicas, and restarts them after incidents. Its pods form a
+ * An orchestrator that deploys and scales an application's replicas, and restarts them after incidents. Its pods form a
  * cluster of their own, so it starts when the faults of the plan are over, and causes its own.
  */
 
@@ -7,6 +7,7 @@ import { infrastructureOf } from "@quorate/testkit/testbed";
 import type { Workload } from "../../run/round.ts";
 import { Deployment } from "./deployment.ts";
 import { incidents } from "./incidents.ts";
+import { rollouts } from "./rollouts.ts";
 
 /** Each step begins with ready pods only. All but `recreate` leave a ready pod running at every moment. */
 export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> = {
@@ -144,6 +145,17 @@ async function prepareIncident(deployment: Deployment, first: string): Promise<r
   return [[name, () => scaleUp().then(() => incident(deployment))]];
 }
 
+/** The same for a rollout, whose pods have disks. Some runs have a standby. */
+async function prepareRollout(deployment: Deployment): Promise<readonly NamedStep[]> {
+  const { random } = deployment.round;
+  deployment.isTemporary = false;
+  deployment.expect = Math.max(3, deployment.expect);
+  deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
+  await deployment.found(deployment.expect + random.pick([0, 0, 0, 1]));
+  await deployment.settle();
+  return [];
+}
+
 export const orchestratorOperator: Workload = {
   name: "orchestrator",
   percent: 0,
@@ -154,6 +166,7 @@ export const orchestratorOperator: Workload = {
     XO2: "a closing replica completes its handover",
     XO3: "the members and the voters follow the replicas",
     XO4: "one replica runs the singleton, and its fencing token rises, also after all have stopped",
+    XO5: "close() ends within the grace period",
     XD1: "once the platform has run enough healthy replicas for a minute, the application works",
     XD2: "no two clusters serve at once: a write gets a higher revision than all that were acknowledged before it",
     XD3: "no slot of an at-most-once schedule runs twice",
@@ -165,8 +178,10 @@ export const orchestratorOperator: Workload = {
     await round.healed;
     const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
     deployment.bootstrap = "manual";
-    const first = round.nextOf("step", Object.entries({ ...steps, ...incidents }));
-    const further = await (first[0] in incidents ? prepareIncident : prepareSteps)(deployment, first[0]);
+    const first = round.nextOf("step", Object.entries({ ...steps, ...rollouts, ...incidents }));
+    const prepare =
+      first[0] in steps ? prepareSteps : first[0] in rollouts ? prepareRollout : prepareIncident;
+    const further = await prepare(deployment, first[0]);
     for (const [name, step] of [first, ...further]) {
       round.note(`step: ${name}`);
       await step(deployment);

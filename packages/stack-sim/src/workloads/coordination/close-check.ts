@@ -17,6 +17,8 @@ const stepMs = 250;
 /** How long a close may take beyond the work, and how much of that without a call that is slow or has failed. */
 const delayMsMax = 15_000;
 const idleMsMax = 3000;
+/** How long all work may depend on the close. */
+const dependentMsMax = 45_000;
 
 /** Closes a replica's client. `caller` is the work that awaits this, if any. */
 export async function checkClose(round: Round, replica: ClosingReplica, caller: Work | null): Promise<void> {
@@ -36,12 +38,18 @@ export async function checkClose(round: Round, replica: ClosingReplica, caller: 
 async function watchDelay(round: Round, replica: ClosingReplica, closed: AbortSignal): Promise<void> {
   const { connections, works } = replica;
   const { failures } = connections;
-  let [delayMs, idleMs] = [0, 0];
+  let [delayMs, idleMs, dependentMs] = [0, 0, 0];
   for (let waitedMs = 0; ; waitedMs += stepMs) {
     await replica.think(stepMs, closed);
     if (closed.aborted) return;
     // Work that still waits for its own close would wait for ever.
-    if ([...works].some((work) => !work.awaitsClose && waitedMs < work.awaitedMsMax)) continue;
+    const awaited = [...works].filter((work) => !work.awaitsClose && waitedMs < work.awaitedMsMax);
+    if (awaited.length > 0) {
+      if (awaited.every((work) => work.dependsOnClose)) dependentMs += stepMs;
+      if (dependentMs <= dependentMsMax) continue;
+      round.fail("XP63", `close() on ${replica.name} still waits for ${awaited.join(" and ")}`);
+      return replica.client.destroy();
+    }
     delayMs += stepMs;
     if (connections.pending === 0 && connections.failures === failures) idleMs += stepMs;
     if (delayMs > delayMsMax || idleMs > idleMsMax)

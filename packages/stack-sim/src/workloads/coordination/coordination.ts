@@ -4,6 +4,7 @@
 
 import type { Workload } from "../../run/round.ts";
 import { drawCalendar } from "./calendar.ts";
+import { CloseObstacles } from "./close-obstacles.ts";
 import { CounterUsers } from "./counters.ts";
 import { LockUsers } from "./locks.ts";
 import { MapUsers } from "./maps.ts";
@@ -55,6 +56,7 @@ export const coordinationWorkload: Workload = {
     XP60: "a hold does not pass on beside its work",
     XP61: "close() waits for running work, and no longer",
     XP62: "a stop without a limit does not abort a job",
+    XP63: "close() ends beside watches and nested locks",
   },
   async run(round) {
     const { random } = round;
@@ -70,6 +72,7 @@ export const coordinationWorkload: Workload = {
       new SemaphoreUsers(round),
       new MutexUsers(round),
       new LockUsers(round),
+      new CloseObstacles(round),
     ];
     const data: readonly PrimitiveUsers[] = [
       new MapUsers(round),

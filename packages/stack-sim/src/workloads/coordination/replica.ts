@@ -64,6 +64,8 @@ export class Replica {
   wallSteps = 0;
   /** The latest time that the client has read from the wall clock. */
   highestWallMs = 0;
+  /** Awaited before a `close()` that no work calls. */
+  beforeClose: (() => Promise<void>) | null = null;
   private readonly round: Round;
   private readonly wall: WallTime;
   private readonly application: Application;
@@ -297,7 +299,10 @@ export class Replica {
     const how = this.round.random.pick(["close", "close", "close", "destroy", "exit"] as const);
     this.note(how);
     this.round.mark(how);
-    if (how === "close") return this.close(null);
+    if (how === "close") {
+      await this.beforeClose?.();
+      return this.close(null);
+    }
     this.ending.abort();
     this.isDestroyed = true;
     this.client.destroy(how === "exit" ? new Error("the process exits") : undefined);

@@ -57,6 +57,8 @@ export class Work<Host extends WorkHost = WorkHost> {
   /** Whether it has called the client's `close()`, which does not wait for it, and whether it still awaits that. */
   hasCalledClose = false;
   awaitsClose = false;
+  /** Whether it waits only for its signal, or for a call that has no end unless `close()` gives it one. */
+  dependsOnClose = false;
   hasEnded = false;
   private readonly round: Round;
   private readonly signal: AbortSignal;
