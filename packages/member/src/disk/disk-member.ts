@@ -178,7 +178,11 @@ export class DiskMember<State, Command, Result> {
     const { runner, reporter } = this.run;
     const { wait } = runner.runs;
     reporter.checkAgreement();
-    if (wait !== null && this.deps.host.clock.now() - wait.sinceMs > attemptMsMax)
+    if (
+      wait !== null &&
+      !runner.runs.hasVerdict(wait.index) &&
+      this.deps.host.clock.now() - wait.sinceMs > attemptMsMax
+    )
       throw definiteError(
         "unreachable",
         `the command of entry ${wait.index} has thrown, and cannot be rejected until every voter has run it; start the missing voters, or remove them`,
