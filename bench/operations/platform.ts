@@ -47,8 +47,8 @@ type PlatformOptions = Pick<ApplicationSettings, "entry" | "isVerbose"> & {
   readonly random: RandomStream;
 };
 
-/** Kubernetes' defaults. */
-const [gracePeriodMs, probeEveryMs] = [30_000, 10_000];
+/** The manifests' grace period, and Kubernetes' default for probes. */
+const [gracePeriodMs, probeEveryMs] = [120_000, 10_000];
 const restartMs = 1000;
 
 /** Polls until `check` passes, and returns false if it has not within `timeoutMs`. */

@@ -302,7 +302,7 @@ export const logEvents = {
   "job-failed": ["error", "error"],
   /** A scheduled run was lost or skipped. */
   "job-missed": ["warn", "schedule"],
-  /** `close()` has been waiting for some seconds for the work that the message names. */
+  /** `close()` has been waiting for some seconds for the work or the voter that the message names. */
   "close-waiting": ["warn"],
   // --- Certificates and encryption
   /** A new certificate is in use. */

@@ -143,7 +143,7 @@ const memberLines: Table<EventOf<"member">> = {
     if (step === "other-birth") return ["peer-other-incarnation", text, { step, peer: nameOf(peer) }];
     if (step === "identity-conflict")
       return [step, `identity conflict: ${message}`, { error: message, ...(cause && { reason: cause }) }];
-    if (step === "handover-failed") return [step, message];
+    if (step === "handover-failed" || step === "close-waiting") return [step, message];
     if (step === "voters-differ") return ["configuration-warning", message];
     if (step === "moved" || step === "publish")
       return ["membership-conflict", text, { step, error: message }];

@@ -14,6 +14,7 @@ import type { ReplicaRole } from "../discovery/settings.ts";
 import { type Drain, requestKind } from "../peer-requests.ts";
 import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
 import type { HandoverVerdict } from "./decide.ts";
+import { awaitedVoters } from "./needed-voter.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
@@ -25,6 +26,10 @@ const stepMs = 2500;
 const newcomerMs = 3500;
 /** How long a server stays for the last work of others. A replica stays for as long as that work runs, because its holds would lapse. */
 const serverDrainMsMax = 6000;
+/** How long after the beginning of its handover a replica stays for a voter that is being replaced. The manifests' grace periods are longer. */
+const replacementMsMax = 90_000;
+/** How long it stays before it logs that. The signals of replicas that stop together arrive a little apart. */
+const replacementNoticeMs = 1000;
 /** How long it takes until the departures of replicas that close together are on record. */
 const announceMs = 1000;
 /** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
@@ -52,6 +57,7 @@ export class Handover {
   private outcome: Promise<string | null> | null = null;
   /** Whether the cluster ends with this member. */
   private isLast = false;
+  private hasLoggedWait = false;
   /** The latest response of each other member to the request `drain`. */
   private readonly drains = new Map<NodeId, Drain>();
 
@@ -217,8 +223,8 @@ export class Handover {
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     const { verdict } = this.response;
     this.isLast = this.departure === "permanent" && verdict === "go";
-    if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && verdict === "wait"))
-      return null;
+    const isNeeded = (this.hasMajority() && verdict === "wait") || this.awaitedNames() !== "";
+    if (this.departure === "permanent" ? this.isLast : !isNeeded) return null;
     const message = `${this.self.name} stops with its vote, because ${this.describeObstacle()}`;
     engine.emit({ kind: "membership", step: "handover-failed", message });
     return message;
@@ -226,7 +232,7 @@ export class Handover {
 
   /**
    * When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. Standbys stay only for the jobs
-   * of clients. Resolves to whether it has waited.
+   * of clients. A voter also stays for one that is being replaced. Resolves to whether it has waited.
    */
   private async untilOthersHaveDrained(): Promise<boolean> {
     let hasWaited = false;
@@ -249,12 +255,39 @@ export class Handover {
       const mayAllStop = this.drain === "clients" && clock.now() - this.beganAtMs < announceMs;
       if (staying.length >= majoritySize(voters.length) && !mayAllStop) break;
       const isServing = this.drain === "clients";
-      if (!isServing && !(await Promise.all(running.map(({ id }) => this.hasLastWork(id)))).includes(true))
+      const hasWork = async (): Promise<boolean> =>
+        (await Promise.all(running.map(({ id }) => this.hasLastWork(id)))).includes(true);
+      // Another voter may stop during those requests.
+      if (!isServing && !this.staysForReplacement() && !(await hasWork()) && !this.staysForReplacement())
         break;
       hasWaited = true;
       await pause(clock, 100);
     }
     return hasWaited;
+  }
+
+  /** Whether this voter stays until another one is back. Logs the wait once. */
+  private staysForReplacement(): boolean {
+    const { engine } = this.deps;
+    const [names, elapsedMs] = [this.awaitedNames(), engine.clock.now() - this.beganAtMs];
+    if (names === "" || elapsedMs >= replacementMsMax) return false;
+    if (elapsedMs >= replacementNoticeMs && !this.hasLoggedWait) {
+      this.hasLoggedWait = true;
+      const seconds = Math.round((replacementMsMax - elapsedMs) / 1000);
+      const message = `close() waits up to ${seconds} s for the return of ${names}, because the majority needs this replica until then. To stop the whole cluster, stop the other replicas too`;
+      engine.emit({ kind: "membership", step: "close-waiting", message });
+    }
+    return true;
+  }
+
+  /** The voters that are being replaced, if the majority needs this one meanwhile; otherwise empty. */
+  private awaitedNames(): string {
+    const { id, node, replica, conditions } = this.deps.engine;
+    const keepsVote = this.departure === "restart" && this.isVoter && !conditions.isIsolated;
+    if (this.role?.isClosing?.() !== true || !keepsVote || !this.hasMajority()) return "";
+    return awaitedVoters(replica.roster, node.config.voters, id, (other) => this.isRunning(other))
+      .map(({ id: other, name }) => name || `member ${other.toString(16)}`)
+      .join(", ");
   }
 
   /** Whether another member serves work for which this one stays. One that is down or starting has none, and one that is slow to respond still has what it had. */
@@ -322,6 +355,8 @@ export class Handover {
   private describeObstacle(): string {
     const { replica, conditions } = this.deps.engine;
     if (conditions.isIsolated) return "an operator has isolated it";
+    const names = this.awaitedNames();
+    if (names !== "") return `it has waited in vain for the return of ${names}`;
     if (replica.roster.autopilot?.isPaused === true) return "the autopilot is paused";
     if (!this.hasMajority()) return "it cannot reach a majority of the voters";
     if (!this.isRecorded) return "the leader has not responded";

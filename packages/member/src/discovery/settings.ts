@@ -67,6 +67,8 @@ export type ReplicaRole = {
   serve(tunnel: Tunnel): void;
   /** Whether the application of such a replica has begun to close, and is still ending its work. */
   hasClosingClients?(): boolean;
+  /** Whether its own application has called `close()`. Only such a stop waits for a voter that is being replaced. */
+  isClosing?(): boolean;
   /**
    * Acts as a client of these members. Resolves to the address of one that has room, or to null if none serves it or the start is
    * aborted.

@@ -36,7 +36,8 @@ export type JoinedCluster = Client & {
   /**
    * Hands this replica's vote to another member, waits for its running work as `Client.close` does, and stops its member. A
    * temporary replica leaves the cluster. A replica with a `dataDir` stays a member unless `leave` is true. The handover may take 10
-   * s for a replica that leaves, and 5 s for one that stays. The replica is closed even if the call rejects.
+   * s for a replica that leaves, and 5 s for one that stays. While another voter is being replaced, a voter that the majority needs
+   * releases its holds and then waits for that voter, until at most 90 s after the call. The replica is closed even if the call rejects.
    * @throws JoinError `handover` if the replica has left with its vote, so that the others may have no quorum. The last temporary
    * replica also throws that error if it could not archive its writes; it then keeps its directory.
    */

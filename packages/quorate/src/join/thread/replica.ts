@@ -69,6 +69,7 @@ export class Replica {
   /** Takes the orders of `quorate init`. */
   readonly init: InitHandler;
   private isExiting = false;
+  private isClosing = false;
   private isStaying = false;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
@@ -161,6 +162,7 @@ export class Replica {
    * however late that comes. A member that other processes share leaves only if they all do.
    */
   depart(isPermanent: boolean): void {
+    this.isClosing = true;
     this.server?.flushArchive();
     this.deps.record.isStranded = this.status.state === "unavailable";
     this.beginDeparture(isPermanent);
@@ -200,6 +202,7 @@ export class Replica {
       ...{ isTemporary, asClient },
       serve: (tunnel) => this.links.accept(tunnel, this.isCurrent ? "client" : null),
       hasClosingClients: () => this.links.hasClosingClients(),
+      isClosing: () => this.isClosing,
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
       knownTerms: () => this.holdTimeout.terms,
