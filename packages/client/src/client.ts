@@ -95,11 +95,13 @@ export class Client implements AsyncDisposable {
   constructor(settings: Settings) {
     const caller = new Caller(settings);
     this.caller = caller;
-    this.watches = new WatchHub(caller);
-    this.leases = new LeaseHub(caller);
     this.coordinator = new Coordinator(caller);
+    const { waits } = this.coordinator.shutdown;
+    this.watches = new WatchHub(caller, { waits });
+    this.leases = new LeaseHub(caller);
     this.deps = {
       caller,
+      waits,
       watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
       taskBudget: this.coordinator.budget,
@@ -414,7 +416,9 @@ export class Client implements AsyncDisposable {
     options: CallOptions = {},
   ): AsyncGenerator<Response, void, undefined> {
     checkOptions("rpcStream", options, callRules);
-    return this.caller.serverStream(method, request, options);
+    return this.coordinator.shutdown.waits.stream(options.signal, (signal) =>
+      this.caller.serverStream(method, request, { ...options, signal }),
+    );
   }
 
   /**
@@ -449,7 +453,8 @@ export class Client implements AsyncDisposable {
   /**
    * Closes the client. It starts nothing new, aborts the signals of singletons, permits and `withLock`, and waits for their work and for
    * scheduled jobs. Each hold is renewed until its work ends, and then passes on. A permit from `acquire` is awaited for one TTL at most.
-   * Then watches end, and pending calls fail with `closed`. What `lease`, `lock` and `campaign` have returned expires after its TTL.
+   * Watches end when no job runs, so work may iterate over one. A job that waits for a lock makes other code give that lock up.
+   * At the end, pending calls fail with `closed`. What `lease`, `lock` and `campaign` have returned expires after its TTL.
    * A callback may await this call, which then resolves when all other work has ended.
    */
   async close(): Promise<void> {

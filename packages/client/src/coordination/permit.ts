@@ -6,10 +6,13 @@ import { Cancellation, onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError } from "../client-error.ts";
+import { range } from "../keys/kv.ts";
 import type { QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
+import { readRequests } from "./key-layout.ts";
+import type { WaitQueue } from "./open-waits.ts";
 import type { Scope, Taken } from "./scoped-work.ts";
 import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
 
@@ -42,7 +45,7 @@ export type PermitSettings = {
 const acquireOptionNames: Rules<AcquireOptions> = { weight: true, waitMs: true, signal: true };
 
 /** See the top of this file. */
-export class PermitSource {
+export class PermitSource implements WaitQueue {
   /** The start of the name's keys. */
   readonly prefix: string;
   readonly subject: string;
@@ -64,6 +67,11 @@ export class PermitSource {
     return SemaphoreQueue.find(this.coordinator, this.prefix);
   }
 
+  async hasWaiter(signal: AbortSignal): Promise<boolean> {
+    const { keyValues } = await range(this.coordinator.caller, { prefix: this.prefix }, { signal });
+    return readRequests(keyValues).some(({ isHeld }) => !isHeld);
+  }
+
   /** Waits for permits. `scope` is null if the program releases them. Throws as `Semaphore.acquire` does. */
   async take(options: AcquireOptions, scope: Scope | null, owner?: string): Promise<Taken<Permit>> {
     checkOptions("acquire", options, acquireOptionNames);
@@ -76,15 +84,18 @@ export class PermitSource {
     const acquired = Promise.withResolvers<Permit | null>();
     const released = Promise.withResolvers<void>();
     const { shutdown } = coordinator;
-    const remove = shutdown.add("permits", {
-      subject: this.subject,
-      stop: async () => {
-        canceled.abort(closedError());
-        const permit = await acquired.promise;
-        if (permit === null || scope !== null) return;
-        if (await shutdown.mayPassOn(released.promise, this.ttlSeconds)) await permit.release();
-      },
-    });
+    const stop = async (): Promise<void> => {
+      canceled.abort(closedError());
+      const permit = await acquired.promise;
+      if (permit === null || scope !== null) return;
+      if (await shutdown.mayPassOn(released.promise, this.ttlSeconds)) await permit.release();
+    };
+    const removeTask = shutdown.add("permits", { subject: this.subject, stop });
+    const wait = shutdown.waits.add(() => void stop(), signal, this);
+    const remove = (): void => {
+      removeTask();
+      shutdown.waits.delete(wait);
+    };
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
     try {
       const queue = SemaphoreQueue.open(coordinator, this.prefix);
@@ -102,6 +113,7 @@ export class PermitSource {
         remove();
         released.resolve();
       });
+      shutdown.waits.noteGrant(wait, permit.held);
       queue.watchSoon(queueKey, permit.signal);
       acquired.resolve(permit);
       queueKey.isVerified = scope !== null;

@@ -1,11 +1,12 @@
 /**
  * The callbacks that run under a client's holds. It lets one of them await a stop, which would otherwise wait for that callback.
  *
- * V8's asynchronous stack trace of a function lists the functions that await it. Each callback is called by a function with a
- * unique name, which a stop looks for in its own trace. Unlike AsyncLocalStorage, this costs other promises nothing. The trace
- * ends at a promise that is awaited twice.
+ * The asynchronous context shows which callback has made a call, but not whether it awaits the result. V8's asynchronous stack trace of a function lists the functions that await it. Each callback is called by a function with a
+ * unique name, which a stop looks for in its own trace. The trace ends at a promise that is awaited twice.
  */
 
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Compare } from "@quorate/etcd-api";
 import { backoffMs, type Clock, pause } from "@quorate/foundation";
 import { ShortLivedMap } from "../short-lived.ts";
 
@@ -19,21 +20,39 @@ let callCount = 0;
 /** A schedule, a singleton, or one call of `run` or `withLock`. */
 export type WorkOwner = { stop(): Promise<void> };
 
-/** A scheduled job, or other work: a singleton's task, or that under a permit or a lock. */
-export type WorkKind = "job" | "other";
+/** A scheduled job, a singleton's task, or the work under a permit or a lock. */
+export type WorkKind = "job" | "task" | "scoped";
 
-type Callback = {
+/** What a callback runs under. */
+export type WorkHold = { readonly signal: AbortSignal; readonly held: Compare | readonly Compare[] };
+
+/** One call of the program's function. */
+export type Callback = {
   readonly kind: WorkKind;
   readonly owner: WorkOwner;
+  readonly hold: WorkHold;
+  /** The callback that has requested the hold of scoped work. */
+  readonly outer: Context | undefined;
   /** Whether a callback that awaits the close goes on without it: it awaits the close too, or has used up its time to stop. */
   isExcused: boolean;
 };
+
+/** Timers and sockets keep the context in which they began, so it lets go of a callback that has ended. */
+export type Context = { callback: Callback | null };
+
+/** The running callback of a context, and those that it is nested in. */
+export function nestOf(context: Context | undefined): Callback[] {
+  const nest: Callback[] = [];
+  for (let each = context?.callback; each; each = each.outer?.callback) nest.push(each);
+  return nest;
+}
 
 /** See the top of this file. */
 export class RunningWork {
   private readonly clock: Clock;
   /** By the name of the calling function. */
   private readonly callbacks = new ShortLivedMap<string, Callback>();
+  private readonly contexts = new AsyncLocalStorage<Context>();
   private jobCount = 0;
   /** The owners of callbacks that have awaited the client's close, and how long the others made them wait. */
   private readonly closers = new Map<WorkOwner, Promise<number>>();
@@ -54,25 +73,51 @@ export class RunningWork {
     return this.jobCount > 0;
   }
 
+  /** The context of the current code, if a callback has started that code. */
+  get current(): Context | undefined {
+    return this.contexts.getStore();
+  }
+
+  /** The signals of the running jobs that are not aborted. */
+  get jobSignals(): Set<AbortSignal> {
+    const jobs = this.callbacks.values().filter(({ kind, hold }) => kind === "job" && !hold.signal.aborted);
+    return new Set(jobs.map(({ hold }) => hold.signal));
+  }
+
+  /** The callbacks that await the client's close. */
+  get closingCallbacks(): Callback[] {
+    return this.callbacks.values().filter(({ owner, isExcused }) => isExcused && this.closers.has(owner));
+  }
+
   /** Calls the work at once. It counts as running until it returns, or until `givenUp` resolves. */
   call<Result>(
     kind: WorkKind,
     owner: WorkOwner,
+    hold: WorkHold,
     work: () => Result | Promise<Result>,
     givenUp?: Promise<unknown>,
   ): Promise<Result> {
     const name = `quorateWork${++callCount}`;
+    const callback = {
+      kind,
+      owner,
+      hold,
+      outer: kind === "scoped" ? this.current : undefined,
+      isExcused: false,
+    };
+    const context: Context = { callback };
     const forget = (): void => {
+      context.callback = null;
       if (this.callbacks.delete(name) && kind === "job") this.jobCount--;
     };
     const caller = async (): Promise<Result> => {
       try {
-        return await work();
+        return await this.contexts.run(context, work);
       } finally {
         forget();
       }
     };
-    this.callbacks.set(name, { kind, owner, isExcused: false });
+    this.callbacks.set(name, callback);
     if (kind === "job") this.jobCount++;
     void givenUp?.then(forget);
     return Object.defineProperty(caller, "name", { value: name })();

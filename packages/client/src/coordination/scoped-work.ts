@@ -3,14 +3,14 @@
  */
 
 import { type ClientError, lossWithCause, toClientError } from "../client-error.ts";
+import type { WorkHold } from "./running-work.ts";
 import type { Shutdown } from "./shutdown.ts";
 
 /** Marks a permit that is released when its work ends. A closing client leaves that to the work. */
 export type Scope = "scoped";
 
 /** What the permits of one name and of several have in common. */
-export type Releasable = {
-  readonly signal: AbortSignal;
+export type Releasable = WorkHold & {
   readonly throwIfLost: () => void;
   release(): Promise<void>;
 };
@@ -28,13 +28,15 @@ export type Taken<Held extends Releasable> = {
 export async function delayClose<Result>(
   shutdown: Shutdown,
   subject: string,
-  action: (call: <Value>(work: () => Value | Promise<Value>) => Promise<Value>) => Promise<Result>,
+  action: (
+    call: <Value>(hold: WorkHold, work: () => Value | Promise<Value>) => Promise<Value>,
+  ) => Promise<Result>,
 ): Promise<Result> {
   const ended = Promise.withResolvers<void>();
   const task = { subject, stop: () => ended.promise };
   const remove = shutdown.add("work", task);
   try {
-    return await action((work) => shutdown.work.call("other", task, work));
+    return await action((hold, work) => shutdown.work.call("scoped", task, hold, work));
   } finally {
     remove();
     ended.resolve();
@@ -49,7 +51,7 @@ export function runScoped<Held extends Releasable, Result>(
   work: (permit: Held) => Result | Promise<Result>,
 ): Promise<Result> {
   return delayClose(shutdown, subject, async (call) =>
-    runAndRelease(await take("scoped"), (permit) => call(() => work(permit))),
+    runAndRelease(await take("scoped"), (permit) => call(permit, () => work(permit))),
   );
 }
 

@@ -11,6 +11,8 @@
  * | `permits` | permits, locks with work, and requests for them | at once |
  * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
  * | `rest` | counters, rate limits and machines, which all work may use | last |
+ *
+ * Meanwhile `open-waits.ts` ends what that work would wait for without end.
  */
 
 import { aborted, pause } from "@quorate/foundation";
@@ -20,6 +22,7 @@ import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { waitClock } from "../fake-timers.ts";
 import { ShortLivedSet } from "../short-lived.ts";
+import { OpenWaits } from "./open-waits.ts";
 import { patienceMs, RunningWork, type WorkOwner } from "./running-work.ts";
 
 /** Background work, which ends before the client closes. `stop` never rejects. A close that waits for it logs the `subject`. */
@@ -33,6 +36,7 @@ const subjectsMax = 10;
 /** See the top of this file. */
 export class Shutdown {
   readonly work: RunningWork;
+  readonly waits: OpenWaits;
   private readonly caller: Caller;
   private readonly onWaiting: (text: string) => void;
   private readonly tasks: Record<Phase, ShortLivedSet<Task>> = {
@@ -47,6 +51,7 @@ export class Shutdown {
     this.caller = caller;
     this.onWaiting = onWaiting;
     this.work = new RunningWork(caller.settings.clock, () => void this.stopPhase("work"));
+    this.waits = new OpenWaits(caller.settings.clock, this.work);
   }
 
   get hasTasks(): boolean {
@@ -71,6 +76,8 @@ export class Shutdown {
 
   /** Stops all tasks. Never rejects. */
   async stopAll(): Promise<void> {
+    const ended = new AbortController();
+    const supervising = this.waits.supervise(ended.signal);
     const stopped = Promise.all([
       this.stopPhase("jobs").then(() => this.stopPhase("work")),
       this.stopPhase("singletons"),
@@ -80,6 +87,8 @@ export class Shutdown {
     const cancelReport = clock.setTimer(() => this.reportWait(), patienceMs);
     await this.settlesWithin(stopped, Number.POSITIVE_INFINITY);
     cancelReport();
+    ended.abort();
+    await supervising;
   }
 
   /**
@@ -123,6 +132,7 @@ export class Shutdown {
       return task.stop().then(() => this.unstopped.delete(task));
     };
     resolve(Promise.all([...this.tasks[phase]].map(stop)));
+    if (phase === "work") this.waits.noteJobsEnded();
     return promise;
   }
 

@@ -234,7 +234,7 @@ export class Singleton implements AsyncDisposable {
     this.position = position;
     queueKey.isScoped = true;
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
-    const finished = this.coordinator.shutdown.work.call("other", this, call).catch((error: unknown) => {
+    const finished = this.coordinator.shutdown.work.call("task", this, hold, call).catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
       hasFailed = true;
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));

@@ -34,7 +34,7 @@ export async function withLock<T>(
       const acquired = await acquireFirstPosition(deps, name, null, options);
       closing.listener = () => acquired.interrupt(closedError());
       if (closing.reason !== null) closing.listener(closing.reason);
-      return await runAndRelease(deps, acquired, (held) => call(() => work(held)));
+      return await runAndRelease(deps, acquired, (held) => call(held, () => work(held)));
     } finally {
       remove();
     }

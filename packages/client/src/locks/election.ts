@@ -90,7 +90,15 @@ export async function* observe(
   options: ObserveOptions,
 ): AsyncGenerator<KeyValue | null, void, undefined> {
   checkOptions("observe", options, { signal: rule.signal });
-  const { signal } = options;
+  const open = (signal: AbortSignal | undefined) => followLeader(deps, name, signal);
+  yield* deps.waits?.stream(options.signal, open) ?? open(options.signal);
+}
+
+async function* followLeader(
+  deps: QueueDeps,
+  name: Bytes,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KeyValue | null, void, undefined> {
   const prefix = queuePrefix(name);
   let last: KeyValue | null | undefined;
   let isFirst = true;

@@ -67,8 +67,12 @@ const leaseProperty: PropertyDescriptor = {
   },
 };
 
-/** Holds a key that is first in its queue. */
-export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueKey): HeldPosition {
+/** Holds a key that is first in its queue. `onEnd` is called at its release or loss. */
+export function holdPosition(
+  { caller, watches }: PositionDeps,
+  queueKey: QueueKey,
+  onEnd: () => void,
+): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
   const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
   // Creating the signal on first use would save a few percent, but programs replace this property, which fails for a getter.
@@ -87,6 +91,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
     isReleased = true;
+    onEnd();
     ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
     return queueKey.remove(options);
   };
@@ -95,6 +100,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
   queueKey.whenOutdated((reason) => ended.abort(reason));
   queueKey.whenLost((reason) => {
+    onEnd();
     ended.abort(reason);
     void queueKey.vacate();
   });

@@ -7,13 +7,16 @@
  * enter its queue one at a time.
  */
 
+import { pause } from "@quorate/foundation";
 import { joinBytes } from "@quorate/foundation/bytes";
 import { Cancellation, onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { OpenWaits, WaitQueue } from "../coordination/open-waits.ts";
 import type { HeapBudget } from "../heap-budget.ts";
+import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
@@ -37,6 +40,8 @@ export type QueueDeps = PositionDeps & {
    * `closed`, `busy`. Absent for a singleton, which cancels its own wait.
    */
   readonly beforeClose?: (stop: () => Promise<void>) => () => void;
+  /** Where requests and holds are registered for the close. Absent for a singleton too. */
+  readonly waits?: OpenWaits;
   /** What the tasks count against. Absent for a singleton, which is charged for its whole life. */
   readonly taskBudget?: HeapBudget;
 };
@@ -81,7 +86,8 @@ export async function acquireFirstPosition(
   onKey?: (key: QueueKey) => void,
 ): Promise<HeldPosition> {
   checkQueueOptions(options);
-  const recipe = new FirstPosition(deps, queuePrefix(name), value, options);
+  const prefix = queuePrefix(name);
+  const recipe = new FirstPosition(deps, prefix, value, options);
   recipe.onKey = onKey;
   const { waitMs = Number.POSITIVE_INFINITY, signal, lease } = options;
   const cancellation = new Cancellation();
@@ -96,6 +102,11 @@ export async function acquireFirstPosition(
     onAbort(signal, () => signal && cancellation.abort(canceledError(signal, null))),
     onAbort(deps.caller.lifetime, () => cancellation.abort(closedError())),
   ];
+  const { waits } = deps;
+  let held: HeldPosition | null = null;
+  const end = (): void => (held === null ? cancellation.abort(closedError()) : void interrupt(deps, held));
+  const wait = waits?.add(end, signal, waitQueueOf(deps.caller, prefix));
+  const forget = (): void => wait && waits?.delete(wait);
   try {
     const key = await recipe.localQueue().acquire({
       recipe,
@@ -107,11 +118,29 @@ export async function acquireFirstPosition(
       cancellation,
       hasSignal: Boolean(signal),
     });
-    return holdPosition(deps, key);
+    held = holdPosition(deps, key, forget);
+    if (wait !== undefined) waits?.noteGrant(wait, held.position.held);
+    return held;
   } finally {
+    if (held === null) forget();
     for (const stop of stops) stop?.();
     settled.resolve();
   }
+}
+
+/** Aborts a hold's signal during a close. A job may wait for a lock that nobody releases, so that lock passes on after a TTL. */
+async function interrupt({ caller, waits }: QueueDeps, held: HeldPosition): Promise<void> {
+  const { queueKey, position } = held;
+  held.interrupt(closedError());
+  if (queueKey.isScoped || waits?.haveJobsEnded) return;
+  await pause(caller.settings.clock, queueKey.lease.ttlSeconds * 1_000, caller.lifetime);
+  if (!caller.lifetime.aborted && !waits?.haveJobsEnded) await position[Symbol.asyncDispose]();
+}
+
+function waitQueueOf(caller: Caller, prefix: Uint8Array): WaitQueue {
+  const hasWaiter = async (signal: AbortSignal): Promise<boolean> =>
+    (await range(caller, { prefix }, { countOnly: true, signal })).count > 1;
+  return { prefix: keyId(prefix), hasWaiter };
 }
 
 function checkQueueOptions(options: QueueOptions): void {

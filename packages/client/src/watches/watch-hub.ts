@@ -10,6 +10,7 @@ import type { Endpoint } from "../calls/endpoint.ts";
 import { statusError } from "../calls/status.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { OpenWait, OpenWaits } from "../coordination/open-waits.ts";
 import { toWireRange } from "../keys/selection.ts";
 import { type RawWatch, Subscription, type WatchOptions } from "./subscription.ts";
 import { readVersion, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
@@ -30,11 +31,15 @@ const unknown = 2;
 /** A move from a full member interrupts the watches that did fit. */
 const moveEveryMs = 10_000;
 
+type HubOptions = { readonly followsNewCluster?: boolean; readonly waits?: OpenWaits };
+
 /** Manages the watches of one client across streams. */
 export class WatchHub {
   private readonly caller: Caller;
   private readonly followsNewCluster: boolean;
+  private readonly waits: OpenWaits | undefined;
   private readonly subscriptions = new Set<Subscription>();
+  private readonly openWaits = new Map<Subscription, OpenWait>();
   private stream: WatchStream | null = null;
   private isConnecting = false;
   /** Consecutive streams that ended without a response. */
@@ -49,8 +54,12 @@ export class WatchHub {
   /** The most recent failure, while no stream is open. */
   private trouble: ClientError | null = null;
 
-  /** With `followsNewCluster`, a change of the cluster ends the current watches, and later ones use the new cluster. */
-  constructor(caller: Caller, { followsNewCluster = false } = {}) {
+  /**
+   * With `followsNewCluster`, a change of the cluster ends the current watches, and later ones use the new cluster. With `waits`, a close
+   * ends the watches before it has waited for all work.
+   */
+  constructor(caller: Caller, { followsNewCluster = false, waits }: HubOptions = {}) {
+    this.waits = waits;
     this.caller = caller;
     this.followsNewCluster = followsNewCluster;
     conceal(this, "token");
@@ -70,6 +79,8 @@ export class WatchHub {
       return subscription;
     }
     this.subscriptions.add(subscription);
+    const wait = this.waits?.add(() => this.unsubscribe(subscription), options.signal);
+    if (wait !== undefined) this.openWaits.set(subscription, wait);
     if (subscription.nextRevision === 0) this.caller.holdFor(subscription.started, () => this.trouble);
     if (this.stream === null) this.connect();
     else this.stream.create(subscription);
@@ -79,6 +90,12 @@ export class WatchHub {
   /** See `Watch.session`. @internal */
   sessionOf(subscription: Subscription): object | null {
     return this.stream?.sessionOf(subscription) ?? null;
+  }
+
+  /** See `OpenWaits.noteReader`. */
+  noteReader(subscription: Subscription): void {
+    const wait = this.openWaits.get(subscription);
+    if (wait !== undefined) this.waits?.noteReader(wait);
   }
 
   /** Ends a watch. */
@@ -104,6 +121,7 @@ export class WatchHub {
   /** Closes all watches without an error. */
   close(): void {
     for (const subscription of this.subscriptions) subscription.end(null);
+    for (const subscription of this.subscriptions) this.forgetWait(subscription);
     this.subscriptions.clear();
     this.stream?.close();
     this.stream = null;
@@ -112,10 +130,17 @@ export class WatchHub {
   private finish(subscription: Subscription, error: ClientError | null): void {
     subscription.end(error);
     if (!this.subscriptions.delete(subscription)) return;
+    this.forgetWait(subscription);
     this.stream?.cancel(subscription);
     if (this.subscriptions.size > 0) return;
     this.stream?.close();
     this.stream = null;
+  }
+
+  private forgetWait(subscription: Subscription): void {
+    const wait = this.openWaits.get(subscription);
+    this.openWaits.delete(subscription);
+    if (wait !== undefined) this.waits?.delete(wait);
   }
 
   private finishAll(error: ClientError): void {

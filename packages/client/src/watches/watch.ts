@@ -66,6 +66,7 @@ export class Watch implements AsyncIterable<WatchBatch>, AsyncDisposable {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<WatchBatch, undefined, undefined> {
+    this.hub.noteReader(this.subscription);
     return {
       next: async () => {
         try {
@@ -109,7 +110,7 @@ export async function* watchResponses(
     if (!signal.aborted) throw error;
   });
   if (signal.aborted) return;
-  const options = { key: request.key, startRevision: request.startRevision };
+  const options = { key: request.key, startRevision: request.startRevision, signal };
   const subscription = hub.subscribe(options, { request, onInterrupted });
   const close = (): void => hub.unsubscribe(subscription);
   signal.addEventListener("abort", close);

@@ -397,11 +397,11 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   private async limit(work: Promise<unknown>, problem: string, options: MachineCallOptions): Promise<void> {
     const { coordinator, subject, serving } = this.context;
     const timeoutMs = options.timeoutMs ?? coordinator.caller.settings.requestTimeoutMs;
+    const wait = (signal: AbortSignal | undefined): Promise<unknown> =>
+      within(coordinator.caller, work, `${problem} ${withinText(timeoutMs)}`, { signal, timeoutMs });
+    const { waits } = coordinator.shutdown;
     try {
-      await within(coordinator.caller, work, `${problem} ${withinText(timeoutMs)}`, {
-        signal: options.signal,
-        timeoutMs,
-      });
+      await (Number.isFinite(timeoutMs) ? wait(options.signal) : waits.call(options.signal, wait));
     } catch (cause) {
       throw explain(serving.aborted ? serving.reason : cause, subject);
     }

@@ -97,7 +97,7 @@ export class LocalRun {
     try {
       const context = { ...hold, slot: new Date(run.slot), attempt: run.attempt };
       const { work } = deps.coordinator.shutdown;
-      const result: unknown = await work.call("job", deps.owner, () => job(context), this.finished);
+      const result: unknown = await work.call("job", deps.owner, hold, () => job(context), this.finished);
       if (deps.settings.keepResult && result !== undefined) this.succeedWith(result);
       else this.finish("succeeded", "");
     } catch (error) {
