@@ -203,6 +203,8 @@ class Service {
       {
         signal: options.signal,
         init,
+        // Flags are read when the process starts.
+        configuredAtMs: performance.timeOrigin,
         onMember: (member) => {
           this.life = member.life;
           options.onMember(member);

@@ -454,6 +454,19 @@ test("--join lets every machine use the same flags", () => {
   assert.equal(server("--join a --bootstrap-expect 1 --initial-cluster-state existing").bootstrapExpect, 0);
 });
 
+test("--bootstrap-until takes an ISO time with an offset, and needs --expect", () => {
+  const until = "2027-01-09T12:00:00+01:00";
+  const flags = `--join a --bootstrap-until ${until}`;
+  assert.equal(server(`${flags} --expect 3`).bootstrapUntil, until);
+  assert.equal(server(`${flags} --expect 3 --initial-cluster-state existing`).bootstrapUntil, undefined);
+  assert.throws(
+    () => server("--join a --expect 3 --bootstrap-until 2027-01-09T12:00:00"),
+    /with Z or an offset/,
+  );
+  assert.throws(() => server(`${flags} --bootstrap-expect 3`), /needs --expect/);
+  assert.throws(() => server(`--bootstrap-until ${until}`), /needs --join/);
+});
+
 test("--discovery-srv uses etcd's SRV records, and expects every listed member", () => {
   const { join, bootstrapExpect } = server("--discovery-srv example.com");
   assert.deepEqual([join, bootstrapExpect], [["_etcd-server._tcp.example.com"], "all"]);

@@ -18,6 +18,7 @@ export { type ConnectionError, connectionErrorOf, looksLikeLoopback } from "./co
 export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison } from "./hash-comparison.ts";
+export { isoTimeRule, parseIsoTimeMs } from "./iso-time.ts";
 export { bytesText, median } from "./measurements.ts";
 export { describeMiswrittenOption, findMiswriting } from "./miswritten.ts";
 export { nearest } from "./nearest.ts";

@@ -81,6 +81,7 @@ export type { DiskMember } from "./disk/disk-member.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
+export { FoundingWindow } from "./life-cycle/founding-window.ts";
 export { foundingMsMax, InitHandler, type InitReport, type InitRequest } from "./life-cycle/init-handler.ts";
 export type { ArchiveReport, LifeCycle, Prospects, Recovery } from "./life-cycle/life-cycle.ts";
 export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";

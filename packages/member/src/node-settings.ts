@@ -97,6 +97,7 @@ export const nodeSettingNames = {
   replica: true,
   awaitsInit: true,
   init: true,
+  foundingWindow: true,
   foundsLocked: true,
   foundingRefusal: true,
   secret: true,

@@ -64,6 +64,7 @@ export function makeLifeCycle(
     hooks.recovery ?? null,
     // A node that only joins founds nothing, even on an order.
     settings.awaitsInit === true && forming?.expect !== 0,
+    settings.foundingWindow,
   );
   settings.init?.attach(life);
   return life;

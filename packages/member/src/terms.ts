@@ -6,6 +6,7 @@
 const joinOptions = {
   "--join": "peers",
   "--expect": "the option expect",
+  "--bootstrap-until": "bootstrap.until",
   "--peer-secret-file": "secret",
   "--insecure": "insecure: true",
   "--root-password-file": "server.rootPassword",

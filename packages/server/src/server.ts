@@ -57,6 +57,8 @@ export type ServerOptions = StartLimits & {
   readonly awaitsInit?: boolean | undefined;
   /** The source of such orders. @internal */
   readonly init?: InitHandler | undefined;
+  /** When the process got `bootstrapUntil`, in milliseconds since 1970, if it starts the server more than once. @internal */
+  readonly configuredAtMs?: number;
   /** Called as soon as the member runs, which is before the start has found a leader. @internal */
   readonly onMember?: (member: Member<unknown>) => void;
 };

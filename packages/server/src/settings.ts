@@ -24,12 +24,20 @@ export type HandedSettings = Required<
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
 export type ServerSettings = HandedSettings &
-  Omit<FormingSettings, "replica" | "awaitsInit" | "init" | "foundsLocked" | "foundingRefusal"> & {
+  Omit<
+    FormingSettings,
+    "replica" | "awaitsInit" | "init" | "foundingWindow" | "foundsLocked" | "foundingRefusal"
+  > & {
     /**
      * The number of founders and voters, from 1 to 9, as `bootstrapExpect`. With this setting alone, empty servers found a cluster
      * only when somebody runs `quorate init`. Default 0: this server only joins.
      */
     readonly expect?: number;
+    /**
+     * With `expect`: until this ISO time, such as `2027-01-09T12:00:00Z`, empty servers found a cluster without `quorate init`, even
+     * if their volumes are only missing. A time that has passed, or is more than two days ahead at the start, has no effect. Default: none.
+     */
+    readonly bootstrapUntil?: string;
     readonly name: string;
     readonly dataDir: string;
     /** The directory of the write-ahead log; null puts it in the data directory. */

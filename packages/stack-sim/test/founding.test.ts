@@ -191,3 +191,36 @@ for (const crashAfterMs of [300, 900, 1500, 2100])
       await cluster.until(() => cluster.running.length === 3 && cluster.roles === "abc+");
     },
   );
+
+/** Gives the machines `--expect 3`, and a `--bootstrap-until` that is so far ahead. */
+function useUntil(cluster: SelfFormingCluster, names: string, aheadMs: number): void {
+  useExpect(cluster, names);
+  const until = new Date(cluster.testbed.wallTime().nowMs + aheadMs).toISOString();
+  for (const { flags } of cluster.machines(names)) flags.set("bootstrap-until", until);
+}
+
+guarantee("empty servers found a cluster without an order before --bootstrap-until", async (cluster) => {
+  useUntil(cluster, "abc", 3_600_000);
+  cluster.publish("abc");
+  cluster.start("abc");
+  await cluster.until(() => cluster.running.length === 3);
+});
+
+guarantee("servers that started before --bootstrap-until found no cluster after it", async (cluster) => {
+  useUntil(cluster, "ab", 60_000);
+  await startWaiting(cluster, "ab", "abc");
+  // The time of the last server has not passed, but the others decide for themselves.
+  useUntil(cluster, "c", 3_600_000);
+  await startWaiting(cluster, "c", "abc");
+  assert.ok(cluster.logged(/a: join-waiting: .*--bootstrap-until is .*, which has passed: awaits-init/));
+  assert.equal((await init(cluster, "a")).outcome, "founded");
+});
+
+guarantee(
+  "a --bootstrap-until of more than two days ahead founds no cluster when it comes nearer",
+  async (cluster) => {
+    useUntil(cluster, "abc", 2 * 24 * 3_600_000 + 30_000);
+    await startWaiting(cluster, "abc");
+    assert.ok(cluster.logged(/a: join-waiting: .*more than two days ahead/));
+  },
+);

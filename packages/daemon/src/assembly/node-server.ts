@@ -7,7 +7,7 @@ import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { clusterIdOf, type Recovery, withStartSignal } from "@quorate/member";
+import { clusterIdOf, FoundingWindow, type Recovery, withStartSignal } from "@quorate/member";
 import { settingName } from "@quorate/member/terms";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
@@ -64,6 +64,7 @@ export async function startNodeServer(
     replica: true,
     awaitsInit: true,
     init: true,
+    configuredAtMs: true,
     onMember: true,
     signal: true,
     startTimeoutMs: true,
@@ -73,6 +74,7 @@ export async function startNodeServer(
       "profiles need V8's inspector, which Bun lacks; turn off pprof (--enable-pprof), or use Node",
     );
   const host = makeNodeStoreHost();
+  const memberOptions = { configuredAtMs: host.wallNow(), ...options };
   const nodeSeams: ServerSeams = {
     ...host,
     fillRandom: randomFillSync,
@@ -91,7 +93,8 @@ export async function startNodeServer(
       return openArchiveOn(MemberArchive, { ...host, clock: systemClock }, seams, resolved, log);
     },
     measuresProcess: true,
-    startMember: (resolved, wiring, recovery) => startMemberOn(host, resolved, wiring, recovery, options),
+    startMember: (resolved, wiring, recovery) =>
+      startMemberOn(host, resolved, wiring, recovery, memberOptions),
   };
   return withStartSignal(host.clock, options, async (signal) => {
     const limited = { ...options, signal, startTimeoutMs: undefined };
@@ -107,7 +110,7 @@ export async function startMemberOn(
   settings: ServerSettings,
   wiring: MemberWiring,
   recovery: Recovery | undefined,
-  { log: target, exitOnFailure = true, replica, awaitsInit, init }: ServerOptions,
+  { log: target, exitOnFailure = true, replica, awaitsInit, init, configuredAtMs }: ServerOptions,
   tune = (chosen: StartStoreSettings) => chosen,
 ): Promise<StartedMember> {
   const log = loggerFor(target);
@@ -117,17 +120,26 @@ export async function startMemberOn(
       log("join-waiting", `waiting to join the cluster: ${message}`, { error: message });
     logged = message;
   };
+  const own = { ...tune(memberSettings(settings)), ...(awaitsInit && { awaitsInit }) };
+  const { bootstrapUntil: until } = settings;
+  if (until !== undefined && own.awaitsInit !== true)
+    throw new Error("bootstrapUntil needs expect, and cannot be combined with bootstrapExpect");
+  const foundingWindow =
+    until === undefined
+      ? undefined
+      : new FoundingWindow(until, configuredAtMs ?? host.wallNow(), () => host.wallNow());
+  if (foundingWindow?.isOpen() === true) log("configuration-warning", foundingWindow.describe());
   let clusterId = 0n;
   if (!settings.forceNewCluster) await allowNewClusterOn(host, settings.dataDir);
   const storeMember = await startStoreMemberOn(
     host,
     {
-      ...tune(memberSettings(settings)),
+      ...own,
       ...wiring,
       exitOnFailure,
       replica,
       init,
-      ...(awaitsInit && { awaitsInit }),
+      foundingWindow,
     },
     {
       recovery,

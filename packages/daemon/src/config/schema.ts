@@ -138,6 +138,12 @@ export const schema = [
         help: "number of founders and voters; empty nodes found a cluster when you run quorate init; 0 only joins",
       },
       {
+        name: "bootstrap-until",
+        kind: "text",
+        feeds: "bootstrapUntil",
+        help: "with --expect: until this time, such as 2027-01-09T12:00:00Z, empty nodes found a cluster by themselves; ignored if it has passed, or is more than two days ahead at the start",
+      },
+      {
         name: "bootstrap-expect",
         kind: "whole",
         default: "0",

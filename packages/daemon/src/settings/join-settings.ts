@@ -3,6 +3,7 @@
  */
 
 import { hostname } from "node:os";
+import { isoTimeRule, parseIsoTimeMs } from "@quorate/foundation";
 import { decodeFileText, readFailureOf } from "@quorate/foundation/bounded-read";
 import { isNameToJoin } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
@@ -15,12 +16,13 @@ import { isHttps } from "./urls.ts";
 
 type Joining = Pick<
   ServerSettings,
-  "join" | "expect" | "bootstrapExpect" | "zone" | "leaderPriority" | "autopilot"
+  "join" | "expect" | "bootstrapExpect" | "bootstrapUntil" | "zone" | "leaderPriority" | "autopilot"
 >;
 
 const dependentFlags = [
   "expect",
   "bootstrap-expect",
+  "bootstrap-until",
   "leader-priority",
   "autopilot-stable-time",
   "autopilot-dead-voter-time",
@@ -83,12 +85,19 @@ export function readJoining(values: FlagValues, listenPeerUrls: readonly string[
     throw configError(
       `${values.shown("expect")} and ${values.shown("bootstrap-expect")} differ; give only one of them`,
     );
+  const bootstrapUntil = values.text("bootstrap-until");
+  if (bootstrapUntil !== "") {
+    if (parseIsoTimeMs(bootstrapUntil) === null) values.reject("bootstrap-until", isoTimeRule);
+    if (expect === 0 || unasked !== 0)
+      throw configError(`${values.shown("bootstrap-until")} needs --expect, and no --bootstrap-expect`);
+  }
   // As in etcd, the records name the members of a new cluster.
   const foundsAll = domain !== "" && !values.has("bootstrap-expect") && !values.has("expect");
   const onlyJoins = values.choice("initial-cluster-state") === "existing";
   return {
     join,
     ...(expect !== 0 && !onlyJoins && { expect }),
+    ...(bootstrapUntil !== "" && !onlyJoins && { bootstrapUntil }),
     bootstrapExpect: onlyJoins ? 0 : foundsAll ? "all" : unasked,
     zone: values.text("zone"),
     leaderPriority: values.number("leader-priority"),

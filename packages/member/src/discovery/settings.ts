@@ -5,6 +5,7 @@
 import { definiteError } from "@quorate/foundation/member-error";
 import { isAddress, type Tunnel } from "@quorate/transport";
 import { clusterIdOf } from "../ids.ts";
+import type { FoundingWindow } from "../life-cycle/founding-window.ts";
 import type { InitHandler } from "../life-cycle/init-handler.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
 import { addressesPolledMax, type Terms, votersMax } from "./messages.ts";
@@ -52,6 +53,8 @@ export type FormingSettings = {
   readonly awaitsInit?: boolean | undefined;
   /** The source of such orders. @internal */
   readonly init?: InitHandler | undefined;
+  /** While this is open, the node needs no order. @internal */
+  readonly foundingWindow?: FoundingWindow | undefined;
   /** Whether a cluster that this node founds begins locked; see `MemberSeams.onFounding`. Also for a static list. @internal */
   readonly foundsLocked?: boolean;
   /** Why this node founds no cluster, with the remedy. It still joins one. Also for a static list. @internal */

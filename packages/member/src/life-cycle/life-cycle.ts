@@ -15,6 +15,7 @@ import {
   type PeerFinding,
   type Step,
 } from "./decide.ts";
+import type { FoundingWindow } from "./founding-window.ts";
 
 /** What a start needs from the archive. @internal */
 export type Recovery = {
@@ -113,8 +114,8 @@ const peersValidMs = 15_000;
 export class LifeCycle {
   readonly directory: DataDirectory;
   readonly recovery: Recovery | null;
-  /** Whether this node founds a cluster only on an operator's order. */
-  readonly awaitsInit: boolean;
+  private readonly needsOrder: boolean;
+  private readonly window: FoundingWindow | undefined;
   /** Only the methods below change the evidence. */
   private given: Evidence["settings"];
   private stored: Evidence["directory"] = {
@@ -145,9 +146,11 @@ export class LifeCycle {
     directory: DataDirectory,
     settings: Omit<Evidence["settings"], "autoRecover">,
     recovery: Recovery | null,
-    awaitsInit = false,
+    needsOrder = false,
+    window?: FoundingWindow,
   ) {
-    this.awaitsInit = awaitsInit;
+    this.needsOrder = needsOrder;
+    this.window = window;
     this.clock = clock;
     this.directory = directory;
     this.recovery = recovery;
@@ -187,6 +190,11 @@ export class LifeCycle {
   /** The listed addresses that have not said that they are empty, as of the last poll of a node without data. */
   get silentAddresses(): readonly string[] {
     return this.silent;
+  }
+
+  /** Whether, at this moment, this node founds a cluster only on an operator's order. */
+  get awaitsInit(): boolean {
+    return this.needsOrder && this.window?.isOpen() !== true;
   }
 
   get lacksOrder(): boolean {
@@ -371,7 +379,7 @@ export class LifeCycle {
           : [`that the volumes are mounted (${directory.paths.dataDir} has no data)`]),
         ...(this.recovery === null ? [] : ["the archive's URL (the archive is empty)"]),
       ];
-      return `no cluster was found. If this is the first start, run "${initCommand()}" once; if not, check ${places.join(", and ")}`;
+      return `no cluster was found. If this is the first start, run "${initCommand()}" once; if not, check ${places.join(", and ")}${this.window ? `. ${this.window.describe()}` : ""}`;
     }
     if (reason === this.doubt && this.doubtText !== "") return this.doubtText;
     const meaning = lifeCycleReasons[reason];

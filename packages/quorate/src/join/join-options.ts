@@ -4,7 +4,7 @@
 
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import { describeMiswrittenOption } from "@quorate/foundation";
+import { describeMiswrittenOption, isoTimeRule, parseIsoTimeMs } from "@quorate/foundation";
 import { describeUnknownOptions, describeUnsetOption, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { readClusterSecrets, secretLengthMin } from "@quorate/transport/secrets";
@@ -36,9 +36,11 @@ export type JoinOptions = {
   /**
    * Who founds a cluster that keeps data. With `"manual"`, empty replicas that find no cluster wait until somebody runs
    * `npx quorate init` once. With `"auto"` they found one by themselves, so they also serve an empty store if all volumes are missing or
-   * the archive's URL is wrong. Temporary replicas, and a `dataDir` without `peers`, always found their own. Default: `"manual"`.
+   * the archive's URL is wrong. `{ until: "2027-01-09T12:00:00Z" }` means `"auto"` until that time and `"manual"` afterwards, so it can
+   * stay in your code. Write a fixed time, with `Z` or an offset; one that is more than two days ahead at the call means `"manual"`.
+   * Temporary replicas, and a `dataDir` without `peers`, always found their own. Default: `"manual"`.
    */
-  readonly bootstrap?: "manual" | "auto" | undefined;
+  readonly bootstrap?: "manual" | "auto" | { readonly until: string } | undefined;
   /**
    * The directory for this replica's data, with which it stays a member across restarts. Processes that name the same directory
    * share one member. A replica with `peers` needs this option, `archive` or `temporary`. Default: a temporary directory.
@@ -106,7 +108,7 @@ export type JoinOptions = {
   readonly clientHost?: string | undefined;
   /**
    * Receives the member's log lines from the level `info` upwards. Pass `console`, a pino logger, or an object with `write(level,
-   * message, fields)`. Default: standard error gets warnings, errors and what the start is waiting for.
+   * message, fields)`. It also gets the errors of background work that would otherwise be process warnings. Default: standard error gets warnings, errors and what the start is waiting for.
    */
   readonly log?: ServerLog | LevelLog | undefined;
   /**
@@ -167,6 +169,7 @@ const optionNames: OptionNames<JoinOptions> = {
 export function checkOptions(options: JoinOptions): void {
   checkNames(options);
   checkTypes(options);
+  checkBootstrap(options);
   checkObjects(options);
   checkUnset(options);
   const miswritten = describeMiswrittenOption(options);
@@ -196,8 +199,6 @@ function checkTypes(options: JoinOptions): void {
   for (const name of ["clientOnly", "temporary", "insecure"] as const)
     if (options[name] !== undefined && typeof options[name] !== "boolean")
       reject(`${name} must be true or false`);
-  if (![undefined, "manual", "auto"].includes(options.bootstrap))
-    reject('bootstrap must be "manual" or "auto"');
   const ranges = {
     recoverAfterMs: [14_000, 2 ** 31 - 1],
     expect: [1, 9],
@@ -225,6 +226,15 @@ function checkTypes(options: JoinOptions): void {
   } catch (error) {
     reject((error as Error).message);
   }
+}
+
+/** The time is not compared with the clock here, because a replica with data must start whatever its clock shows. */
+function checkBootstrap({ bootstrap = "manual" }: JoinOptions): void {
+  if (bootstrap === "manual" || bootstrap === "auto") return;
+  if (!isRecord(bootstrap) || Object.keys(bootstrap).join() !== "until")
+    reject('bootstrap must be "manual", "auto" or { until }');
+  if (parseIsoTimeMs(bootstrap.until) === null)
+    reject(`bootstrap.until must be a string that has ${isoTimeRule}`);
 }
 
 function checkObjects(options: JoinOptions): void {

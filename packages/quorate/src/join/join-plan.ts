@@ -20,7 +20,7 @@ export type JoinPlan = {
   /** The member's settings. Only the storage `disk` has a `dataDir`. */
   readonly server: StartServerSettings & { readonly name: string };
   readonly storage: Storage;
-  /** Whether the replica founds a cluster only on the order of `quorate init`. */
+  /** Whether the replica founds a cluster only on the order of `quorate init`, or before `server.bootstrapUntil`. */
   readonly awaitsInit: boolean;
   readonly client: {
     readonly options: Omit<ClientOptions, "endpoints">;
@@ -46,7 +46,7 @@ export function planJoin(options: JoinOptions): JoinPlan {
   checkCredentials(server);
   const { signal, startTimeoutMs, log, onError, onStatus } = options;
   return {
-    server: { ...server, ...loginOf(options, server) },
+    server: { ...server, ...loginOf(options, server), ...windowOf(options, server) },
     storage,
     awaitsInit: awaitsInit(options, server),
     client: clientPlanOf(options),
@@ -118,6 +118,16 @@ function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
 function awaitsInit({ bootstrap }: JoinOptions, { join, dataDir, archive }: StartServerSettings): boolean {
   if (bootstrap === "auto") return false;
   return dataDir === undefined ? (archive ?? null) !== null : join !== undefined;
+}
+
+/** Empty for a replica that founds no cluster, or needs no order anyway. */
+function windowOf(
+  options: JoinOptions,
+  server: StartServerSettings,
+): Pick<StartServerSettings, "bootstrapUntil"> {
+  const { bootstrap } = options;
+  const waits = awaitsInit(options, server) && (server.join === undefined || server.bootstrapExpect !== 0);
+  return typeof bootstrap === "object" && waits ? { bootstrapUntil: bootstrap.until } : {};
 }
 
 function clientPlanOf(options: JoinOptions): JoinPlan["client"] {

@@ -42,6 +42,7 @@ const stopping = new AbortController();
 const departure = Promise.withResolvers<boolean>();
 const context: OwnerContext = {
   ...data,
+  configuredAtMs: Date.now(),
   outbox,
   router,
   resumable,

@@ -49,6 +49,8 @@ export type OwnerContext = ThreadData & {
   readonly signal: AbortSignal;
   /** Where the application's reports go. */
   readonly reports: Reports;
+  /** When `join` was called, in milliseconds since 1970. The process may become the owner much later. */
+  readonly configuredAtMs: number;
 };
 
 const remindEveryMs = 1000;
@@ -237,7 +239,7 @@ function isDown({ state }: ReplicaStatus): boolean {
 }
 
 async function startServer(
-  { settings, resumable, prefix }: OwnerContext,
+  { settings, resumable, prefix, configuredAtMs }: OwnerContext,
   log: ServerLog,
   options: Parameters<ReplicaDeps["start"]>[0],
 ): ReturnType<ReplicaDeps["start"]> {
@@ -250,7 +252,7 @@ async function startServer(
   const server = await startEmbeddedServer(
     { ...settings, memoryBudgetBytes, ...(settings.join === undefined && { clusterToken: standaloneToken }) },
     {
-      ...{ ...options, log, exitOnFailure: false, messageEvents: false },
+      ...{ ...options, log, configuredAtMs, exitOnFailure: false, messageEvents: false },
       // Instances can neither wait nor be paged, so by default they get as much as in a server: 7/8 of half the memory.
       registryBytesMin: settings.memoryBudgetBytes ? 0 : (memoryBudgetBytes * 7) / 4,
       ...(options.replica && {
