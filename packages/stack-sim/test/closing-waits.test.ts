@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Client, Hold } from "@quorate/client";
+import type { Client, ClientError, Hold } from "@quorate/client";
 import { observe } from "@quorate/client/embedded";
 import { electionService, LeaderRequest, WatchCreateRequest } from "@quorate/etcd-api";
 import { aborted } from "@quorate/foundation";
@@ -55,7 +55,7 @@ async function startJob(
   const run = async (hold: Hold): Promise<void> => {
     started.resolve();
     await scene.sleep(1000);
-    ended.resolve(await Promise.try(job, hold).catch((error: { code: unknown }) => error.code));
+    ended.resolve(await Promise.try(job, hold).catch((error: unknown) => (error as ClientError).code));
   };
   await client.schedule(name, "@manual", run).runNow();
   await started.promise;

@@ -1,8 +1,9 @@
 /**
  * The callbacks that run under a client's holds. It lets one of them await a stop, which would otherwise wait for that callback.
  *
- * The asynchronous context shows which callback has made a call, but not whether it awaits the result. V8's asynchronous stack trace of a function lists the functions that await it. Each callback is called by a function with a
- * unique name, which a stop looks for in its own trace. The trace ends at a promise that is awaited twice.
+ * The asynchronous context shows which callback has made a call, but not whether it awaits the result. V8's asynchronous stack trace
+ * of a function lists the functions that await it. Each callback is called by a function with a unique name, which a stop looks for
+ * in its own trace. The trace ends at a promise that is awaited twice.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
