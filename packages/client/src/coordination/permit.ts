@@ -8,11 +8,11 @@ import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { range } from "../keys/kv.ts";
 import type { QueueKey } from "../locks/queue-key.ts";
+import type { WaitQueue } from "../work/open-waits.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
 import { readRequests } from "./key-layout.ts";
-import type { WaitQueue } from "./open-waits.ts";
 import type { Scope, Taken } from "./scoped-work.ts";
 import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
 

@@ -3,7 +3,7 @@
  */
 
 import { type ClientError, lossWithCause, toClientError } from "../client-error.ts";
-import type { WorkHold } from "./running-work.ts";
+import type { WorkHold } from "../work/running-work.ts";
 import type { Shutdown } from "./shutdown.ts";
 
 /** Marks a permit that is released when its work ends. A closing client leaves that to the work. */

@@ -12,7 +12,7 @@
  * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
  * | `rest` | counters, rate limits and machines, which all work may use | last |
  *
- * Meanwhile `open-waits.ts` ends what that work would wait for without end.
+ * Meanwhile `work/open-waits.ts` ends what that work would wait for without end.
  */
 
 import { aborted, pause } from "@quorate/foundation";
@@ -22,8 +22,8 @@ import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { waitClock } from "../fake-timers.ts";
 import { ShortLivedSet } from "../short-lived.ts";
-import { OpenWaits } from "./open-waits.ts";
-import { patienceMs, RunningWork, type WorkOwner } from "./running-work.ts";
+import { OpenWaits } from "../work/open-waits.ts";
+import { patienceMs, RunningWork, type WorkOwner } from "../work/running-work.ts";
 
 /** Background work, which ends before the client closes. `stop` never rejects. A close that waits for it logs the `subject`. */
 export type Task = { readonly subject: string; stop(): Promise<void> };

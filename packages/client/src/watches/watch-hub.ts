@@ -10,8 +10,8 @@ import type { Endpoint } from "../calls/endpoint.ts";
 import { statusError } from "../calls/status.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import type { OpenWait, OpenWaits } from "../coordination/open-waits.ts";
 import { toWireRange } from "../keys/selection.ts";
+import type { OpenWait, OpenWaits } from "../work/open-waits.ts";
 import { type RawWatch, Subscription, type WatchOptions } from "./subscription.ts";
 import { readVersion, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
 

@@ -9,7 +9,7 @@ import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
 import { emitWarning } from "../../warning.ts";
 import type { Coordinator } from "../coordinator.ts";
-import type { WorkOwner } from "../running-work.ts";
+import type { WorkOwner } from "../../work/running-work.ts";
 import { FinishedNames, type NameHistory, pastDateError } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";

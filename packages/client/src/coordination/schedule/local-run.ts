@@ -5,11 +5,11 @@
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
 import type { Lease } from "../../leases/lease.ts";
+import type { WorkOwner } from "../../work/running-work.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { messageOf, messageWithCauses } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
 import { encodeSmallJson } from "../json-value.ts";
-import type { WorkOwner } from "../running-work.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import type { RunOutcome, ScheduleRules } from "./schedule-rules.ts";
 import type { ActiveRun, RunStatus } from "./schedule-state.ts";

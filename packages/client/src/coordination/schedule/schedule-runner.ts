@@ -16,9 +16,9 @@ import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../../keys
 import type { KeyValue } from "../../keys/key-value.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
+import type { WorkOwner } from "../../work/running-work.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain, lostError, stoppedError } from "../errors.ts";
-import type { WorkOwner } from "../running-work.ts";
 import { Claims } from "./claims.ts";
 import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { type Candidate, type Listing, lastWriteMs } from "./listing.ts";
