@@ -171,6 +171,7 @@ function apiOf(node: RegistryNode, self: number): RegistryAccess {
     report: (beats) =>
       node.report(beats.map(({ namespace, id, ...beat }) => ({ ...beat, key: `${namespace}\n${id}` }))),
     setMaintenance: (namespace, id, reason) => node.setMaintenance(namespace, id, reason),
+    setHiding: async (instance, hiding) => node.setHiding(instance, hiding),
     demandService: () => undefined,
     standing: () => ({ mode: "ap", member: "n1", hasQuorum: true, ...node.standing() }),
   };

@@ -10,6 +10,7 @@ import {
   clipText,
   type Directory,
   type DrainReport,
+  type Hiding,
   hostMemberAttribute,
   type Instance,
   keepDisplacedInstances,
@@ -20,9 +21,11 @@ import {
   RegistryFormatError,
   type RegistryNode,
   registeredAtAttribute,
+  withHiding,
 } from "@quorate/registry";
 import { prefixEnd } from "@quorate/store";
 import {
+  asServer,
   type ConsistentNamespaces,
   NamespaceError,
   type NamespaceMode,
@@ -284,6 +287,27 @@ export class RegistryApi {
     const isKnown = await this.deps.consistent.edit(namespace, id, hide, caller.ask, fence);
     const unconfirmed = isKnown ? await this.node.untold(keyOf({ namespace, id }), service, limitMs) : [];
     return { isKnown, unconfirmed };
+  }
+
+  /**
+   * Hides an instance from all lists, or shows it again. Returns false if it has changed since it was read, holds a role, or has no
+   * room for the mark.
+   * @throws RpcError, MemberError
+   * @internal
+   */
+  async setHiding(read: Instance, hiding: Hiding): Promise<boolean> {
+    const { namespace, id, fence, seq } = read;
+    if (this.modeOfInstance(namespace, id) === "ap") return this.node.setHiding(read, hiding);
+    const { consistent } = this.deps;
+    // A role comes only with a new incarnation, so the fence excludes one that is granted meanwhile.
+    if (hiding === "hidden" && (await consistent.holdsRole(namespace, id))) return false;
+    let isMarked = false;
+    const mark = (known: Instance): Instance => {
+      const marked = known.seq === seq ? withHiding(known, hiding) : known;
+      isMarked = marked !== known;
+      return marked;
+    };
+    return (await consistent.edit(namespace, id, mark, asServer, fence)) && isMarked;
   }
 
   /** Chooses the mode of a namespace that has no instances, and waits until the reachable members use it. @throws RpcError, MemberError */

@@ -15,7 +15,15 @@ import {
   untilAborted,
 } from "@quorate/etcd-api";
 import type { Member, MemberClock } from "@quorate/member";
-import { type Difference, type Following, type Health, healthOf, isOffered, keyOf } from "@quorate/registry";
+import {
+  type Difference,
+  type Following,
+  type Health,
+  healthOf,
+  isHidden,
+  isOffered,
+  keyOf,
+} from "@quorate/registry";
 import { defaultNamespace, type NamedBeat, type RegistryApi, type RegistryCaller } from "./registry-api.ts";
 import {
   fromInstance,
@@ -160,7 +168,7 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
     api.demandService(namespace, asked, call);
     const services = asked === null ? directory.services(namespace) : [asked];
     const all = id === "" ? services.flatMap((name) => directory.instances(namespace, name)) : [];
-    const instances = found !== null && found.service === asked ? [found] : all;
+    const instances = found !== null && found.service === asked && !isHidden(found) ? [found] : all;
     const index = asked === null ? directory.listIndex(namespace) : directory.serviceIndex(namespace, asked);
     return listResponse(instances, index, api.standing(namespace), nameOf);
   });

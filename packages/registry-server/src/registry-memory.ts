@@ -48,9 +48,7 @@ export class RegistryMemory {
     this.node = node;
     this.share = share;
     const { directory } = node;
-    for (const namespace of directory.namespaces())
-      for (const service of directory.services(namespace))
-        for (const instance of directory.instances(namespace, service)) this.charge(growthOf(null, instance));
+    for (const instance of directory.all()) this.charge(growthOf(null, instance));
     directory.subscribe((former, present) => {
       if (present !== null && this.reserved.size > 0) this.release(keyOf(present));
       const growth = growthOf(former, present);

@@ -5,8 +5,11 @@
  * This index is local to the member and serves followers that stay connected to it. It belongs to one name, increases
  * whenever the contents under that name may have changed, and never decreases, even across restarts. The indexes that
  * are equal on all members are in index-table.ts.
+ *
+ * A hidden instance (records/hiding.ts) is in no list. It can be found by its key, and listeners get its changes.
  */
 
+import { isHidden } from "./records/hiding.ts";
 import { type Instance, keyOf } from "./records/instance.ts";
 
 /** A client that follows a service, or the list of services. */
@@ -61,7 +64,7 @@ export class Directory {
   private readonly spaces = new Map<string, Space>();
   private readonly shown = new Map<string, Instance>();
   /** For each key that is overridden: what would be shown otherwise. */
-  private readonly hidden = new Map<string, Instance | null>();
+  private readonly overridden = new Map<string, Instance | null>();
   private readonly lowestIndex: () => number;
   private readonly listeners = new Set<DirectoryListener>();
   private lastIndex = 0;
@@ -103,12 +106,17 @@ export class Directory {
     return [...(this.spaces.get(namespace)?.services.get(service)?.tags.keys() ?? [])].sort();
   }
 
-  /** An instance by its key. */
+  /** The instances of all namespaces, including hidden ones. */
+  all(): Iterable<Instance> {
+    return this.shown.values();
+  }
+
+  /** An instance by its key, also a hidden one. */
   instance(key: string): Instance | null {
     return this.shown.get(key) ?? null;
   }
 
-  /** Instances of a service, in the order of their ids: all of them, whatever their state. */
+  /** Instances of a service, in the order of their ids: all but the hidden ones, whatever their health. */
   instances(namespace: string, service: string): readonly Instance[] {
     const topic = this.spaces.get(namespace)?.services.get(service);
     if (topic === undefined) return nobody;
@@ -184,24 +192,25 @@ export class Directory {
 
   /** Shows an instance as it is now, or no longer. */
   replace(key: string, present: Instance | null, removalIndex = 0): void {
-    if (this.hidden.has(key)) this.hidden.set(key, present);
+    if (this.overridden.has(key)) this.overridden.set(key, present);
     else this.show(key, present, removalIndex);
   }
 
   /** Shows an instance of the store in place of whatever {@link replace} says about its key; null ends that. */
   override(key: string, present: Instance | null): void {
-    const hidden = this.hidden.has(key) ? (this.hidden.get(key) ?? null) : this.instance(key);
-    if (present === null) this.hidden.delete(key);
-    else this.hidden.set(key, hidden);
-    this.show(key, present ?? hidden, 0);
+    const beneath = this.overridden.has(key) ? (this.overridden.get(key) ?? null) : this.instance(key);
+    if (present === null) this.overridden.delete(key);
+    else this.overridden.set(key, beneath);
+    this.show(key, present ?? beneath, 0);
   }
 
   private show(key: string, present: Instance | null, removalIndex: number): void {
     const former = this.instance(key);
     if (present === null) this.shown.delete(key);
     else this.shown.set(key, present);
-    if (former !== null && (present === null || former.service !== present.service)) this.remove(former);
-    if (present !== null) this.put(present);
+    const listed = present === null || isHidden(present) ? null : present;
+    if (former !== null && !isHidden(former) && former.service !== listed?.service) this.remove(former);
+    if (listed !== null) this.put(listed);
     for (const listener of this.listeners) listener(former, present, removalIndex);
   }
 

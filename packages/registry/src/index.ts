@@ -26,6 +26,7 @@ export {
 } from "./key-layout.ts";
 export type { Beat, BeatVerdict } from "./peers/messages.ts";
 export { RegistryFormatError } from "./records/field-reader.ts";
+export { type Hiding, hidingAttribute, hidingOf, isHidden, withHiding } from "./records/hiding.ts";
 export {
   checkerOf,
   homeMemberOf,

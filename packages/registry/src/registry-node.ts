@@ -32,6 +32,7 @@ import { PeerWarnings } from "./peers/peer-warnings.ts";
 import { RecordStore } from "./record-store.ts";
 import { removalRetentionMs } from "./records/catalog.ts";
 import { excessOf, isSame, mergedChecks } from "./records/draft.ts";
+import { type Hiding, withHiding } from "./records/hiding.ts";
 import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
 import {
   type Check,
@@ -408,6 +409,18 @@ export class RegistryNode {
   /** Takes an instance out of service, or back. False: there is none. @throws as {@link commit} does */
   setMaintenance(namespace: string, id: string, reason: string | null): Promise<boolean> {
     return this.order(keyOf({ namespace, id }), { maintenance: reason });
+  }
+
+  /**
+   * Hides an instance or shows it again, and takes it over. This is a member's verdict, so a client's concurrent operation wins.
+   * Returns false if the instance has changed since it was read, or has no room for the mark.
+   */
+  setHiding(read: Instance, hiding: Hiding): boolean {
+    const instance = this.recordStore.instance(keyOf(read));
+    if (instance?.fence !== read.fence || instance.changedUs !== read.changedUs) return false;
+    const marked = withHiding(instance, hiding);
+    if (marked !== instance) this.recordStore.write(marked);
+    return marked !== instance;
   }
 
   /** Releases a service's protected instances at every reachable member, and returns their number. */

@@ -89,7 +89,7 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
   const find: Find = (id, caller) => {
     let instance: Instance | undefined;
     try {
-      return (instance = registrar.find(id, caller));
+      return (instance = registrar.findListed(id, caller));
     } finally {
       api.demandService(serviceNamespace, instance?.service ?? null, caller);
     }
@@ -173,7 +173,7 @@ export function countOwn(catalog: ServiceCatalog): { readonly services: number; 
 /** The services bound to this host and the floating ones that this member owns, without those of `catalog/register`. */
 function ownServices(catalog: ServiceCatalog): readonly Instance[] {
   return catalog
-    .on(catalog.nodes.self)
+    .listedOn(catalog.nodes.self)
     .filter(({ attributes, seq }) => attributes[attributeNames.external] === undefined && seq > 0);
 }
 

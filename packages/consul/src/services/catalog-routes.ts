@@ -83,8 +83,8 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
     describeServiceChecks(instance, ids.of(instance), nodes.of(instance).Node);
   /** The readable instances of a node. Null hides a node without any from a caller that may read only some services. */
   const readableOn = (node: CatalogNode, readable: ReadonlySet<string>): readonly Instance[] | null => {
-    if (readable.size === 0) return catalog.on(node);
-    const there = catalog.on(node).filter(({ service }) => readable.has(service));
+    if (readable.size === 0) return catalog.listedOn(node);
+    const there = catalog.listedOn(node).filter(({ service }) => readable.has(service));
     return there.length === 0 ? null : there;
   };
   const hostChecks = (node: CatalogNode, readable: ReadonlySet<string>): readonly HealthCheck[] => {
@@ -508,7 +508,7 @@ function nearest(
   const { nodes } = catalog;
   const host = near === "_agent" ? nodes.self : nodes.find(nodes.spelling(near));
   if (host === null) return placed;
-  const zones = new Set(catalog.on(host).flatMap(({ zone }) => (zone === "" ? [] : [zone])));
+  const zones = new Set(catalog.listedOn(host).flatMap(({ zone }) => (zone === "" ? [] : [zone])));
   const distance = ([{ zone }, node]: readonly [Instance, CatalogNode]): number =>
     node.Node === host.Node ? 0 : zones.has(zone) ? 1 : 2;
   return placed.toSorted((one, other) => distance(one) - distance(other));

@@ -13,6 +13,7 @@ import {
   hostMemberOf,
   type Instance,
   isFromRemoteHost,
+  isHidden,
   keyOf,
   lastIndexOf,
   nameCharsMax,
@@ -68,9 +69,8 @@ export class ServiceCatalog {
     for (const service of this.directory.services(serviceNamespace))
       for (const instance of this.directory.instances(serviceNamespace, service))
         this.ids.note(null, instance);
-    for (const namespace of [serviceNamespace, nodeNamespace])
-      for (const service of this.directory.services(namespace))
-        for (const instance of this.directory.instances(namespace, service)) this.rename(null, instance);
+    for (const instance of this.directory.all())
+      if ([serviceNamespace, nodeNamespace].includes(instance.namespace)) this.rename(null, instance);
     const { clock } = deps;
     this.notifier = new ChangeNotifier(clock);
     this.indexes = new CatalogIndexes({
@@ -105,7 +105,12 @@ export class ServiceCatalog {
     return [...names].sort().map((name) => [name, this.directory.tags(serviceNamespace, name)] as const);
   }
 
-  /** What runs on a host. */
+  /** What responses list on a host. */
+  listedOn(node: CatalogNode): readonly Instance[] {
+    return this.on(node).filter((instance) => !isHidden(instance));
+  }
+
+  /** What is registered on a host, including hidden instances. */
   on(node: CatalogNode): readonly Instance[] {
     const member = this.nodes.ofCluster.find(({ node: { Node } }) => Node === node.Node);
     const owned =
@@ -182,8 +187,9 @@ export class ServiceCatalog {
       this.indexes.noteNode(instance.id, index, () => this.dependentsOf(instance.id, member));
     } else {
       const formerId = this.ids.of(former ?? instance);
-      const relisted = this.ids.note(former, present);
-      this.indexes.noteInstance(former, present, [formerId, this.ids.of(instance)], index);
+      const [before, after] = [listed(former), listed(present)];
+      const relisted = this.ids.note(before, after);
+      this.indexes.noteInstance(before, after, [formerId, this.ids.of(instance)], index);
       for (const { instance: other, formerId: id } of relisted)
         this.indexes.noteInstance(other, other, [id, this.ids.of(other)], index);
     }
@@ -198,7 +204,7 @@ export class ServiceCatalog {
     for (const { id, names } of changed)
       for (const name of names) {
         // A member's new name may be that of a node which has instances already.
-        for (const instance of this.named(`host ${name}`)) this.ids.note(instance, instance);
+        for (const instance of this.named(`host ${name}`)) this.ids.note(listed(instance), listed(instance));
         this.indexes.noteNode(name, index, () => this.dependentsOf(name, id));
       }
     this.hostChangeCount++;
@@ -280,13 +286,18 @@ const clusterInstance: Instance = {
   flapping: null,
 };
 
+/** To responses and their indexes, a hidden instance does not exist. */
+function listed(instance: Instance | null): Instance | null {
+  return instance === null || isHidden(instance) ? null : instance;
+}
+
 /** The IDs by which the agent API finds an instance: `id ID` and `check ID`. */
 function idsOf(instance: Instance): readonly string[] {
   const checks = instance.checks.map(({ id }) => `check ${id}`);
   return instance.namespace === nodeNamespace ? checks : [`id ${consulIdOf(instance)}`, ...checks];
 }
 
-/** The name of all instances at an instance's address and port; null if these do not identify one server. */
+/** The name of the listed instances at an instance's address and port; null if these do not identify one server. */
 export function endpointNameOf(instance: Instance): string | null {
   const address = routableAddressOf(instance);
   return address === null || address === "" || instance.port === 0 ? null : `at ${address} ${instance.port}`;
@@ -316,5 +327,6 @@ function namesOf(instance: Instance | null): readonly string[] {
   names.push(node !== "" ? `host ${node}` : host === null ? `owner ${owner}` : `bound ${host}`);
   if (fallbackId !== undefined) names.push(`id ${fallbackId}`);
   if (hasUniqueId(instance)) names.push(`unique ${consulIdOf(instance)}`);
-  return names.concat(endpoint);
+  // Hidden instances may pile up at an endpoint, and must not make it look like a gateway's.
+  return names.concat(isHidden(instance) ? "hidden" : endpoint);
 }

@@ -1,45 +1,44 @@
 /**
- * Removes what a service leaves behind when it returns under its ID. Otherwise the next service at the former address would pass
+ * Hides what a service leaves behind when it returns under its ID. Otherwise the next service at the former address would pass
  * the former instance's checks for good.
  *
- * Hosts may share an ID, so a later instance alone proves nothing. An instance is a former one if:
- *
- * 1. its ID was registered later at the same address, by a member that did not know it; or
- * 2. its ID was registered later elsewhere (the *successor*), and then another service registered its address and port (the
- *    *newcomer*); or
- * 3. it has exchanged addresses with the newcomer.
- *
- * Rule 2 spares an instance whose check has passed between those two registrations, and has never failed: it outlived its successor's start.
- *
- * The rules read only the records, so they hold for registrations through any API, and after a partition.
+ * `suspects.ts` guesses which instances those are. A guess can be wrong, so a suspect stays registered, and is shown again when
+ * there is evidence that it runs. The verdict is written into its record: it must outlast the records that led to it, and reach
+ * members that do not serve Consul's API.
  */
 
+import type { CancelTimer } from "@quorate/foundation";
 import {
-  type Check,
-  claimOf,
+  checkerOf,
+  type Hiding,
   type Instance,
+  isHidden,
   keyOf,
   reportedStatusOf,
   routableAddressOf,
 } from "@quorate/registry";
 import type { RegistryCaller } from "@quorate/server";
 import { asServer } from "@quorate/store-member";
-import { type CatalogDeps, endpointNameOf, type ServiceCatalog } from "./catalog.ts";
-import { consulIdOf } from "./description.ts";
+import type { CatalogDeps, ServiceCatalog } from "./catalog.ts";
+import { consulIdOf, longIdOf } from "./description.ts";
 import type { RegistryAccess } from "./registrar.ts";
-import { attributeNames, serviceNamespace } from "./service-definition.ts";
+import { serviceNamespace } from "./service-definition.ts";
+import { neighboursOf, newestFenceAt, Suspects } from "./suspects.ts";
 
 /** What {@link FormerInstances} depends on. */
 export type FormerInstancesDeps = Pick<CatalogDeps, "clock" | "registry"> & {
-  readonly api: Pick<RegistryAccess, "deregister">;
+  readonly api: Pick<RegistryAccess, "deregister" | "setHiding" | "modeOf">;
   /** Whether authentication is disabled. Default: it is. */
   readonly isOpen?: () => boolean;
-  /** Receives the warnings that a service ID has gained a second instance, or lost a former one. Default: nothing does. */
+  /** Receives the warnings that a service ID has gained a second instance, or that one is hidden or shown again. Default: nothing does. */
   readonly warnOfSharedId?: (message: string) => void;
 };
 
-/** An endpoint with more instances is a gateway's, and is not examined. */
-const neighboursMax = 16;
+/** Beyond this many hidden instances, those that have failed a check from one sweep to the next are removed. */
+const hiddenMax = 1000;
+const sweepMs = 3_600_000;
+/** The pause before a verdict is written for another member, or again after a failure. */
+const retryMs = 1000;
 
 const server: RegistryCaller = { address: "", ask: asServer, demand: () => undefined };
 
@@ -49,9 +48,16 @@ export class FormerInstances {
   private readonly deps: FormerInstancesDeps;
   /** Keys of instances that changed: directory listeners must not write. */
   private readonly pending = new Set<string>();
-  /** The keys of instances that have a newcomer, by their client's ID. Only these concern a successor. */
+  /** Keys of instances whose verdict is still to be written. */
+  private readonly postponed = new Set<string>();
+  /** The keys of instances that are hidden or have a newcomer, by their client's ID. Only these concern a successor. */
   private readonly contested = new Map<string, Set<string>>();
+  /** The keys of hidden instances that have failed a check ever since the last sweep. */
+  private failing = new Set<string>();
   private readonly unsubscribe: () => void;
+  private cancelRetry: CancelTimer | null = null;
+  private cancelSweep: CancelTimer | null = null;
+  private isStopped = false;
 
   constructor(catalog: ServiceCatalog, deps: FormerInstancesDeps) {
     this.catalog = catalog;
@@ -59,15 +65,19 @@ export class FormerInstances {
     const { directory } = catalog;
     this.unsubscribe = directory.subscribe((former, present) => {
       if (former?.namespace === serviceNamespace) this.setContested(former, false);
+      if (former !== null && (present === null || !isFailing(present))) this.failing.delete(keyOf(former));
       if (present?.namespace === serviceNamespace) this.examine(present);
     });
-    for (const service of directory.services(serviceNamespace))
-      for (const instance of directory.instances(serviceNamespace, service)) this.examine(instance);
+    for (const instance of directory.all())
+      if (instance.namespace === serviceNamespace) this.examine(instance);
   }
 
   stop(): void {
+    this.isStopped = true;
     this.unsubscribe();
     this.pending.clear();
+    this.cancelRetry?.();
+    this.cancelSweep?.();
   }
 
   private examine(instance: Instance): void {
@@ -77,89 +87,91 @@ export class FormerInstances {
   }
 
   private run(): void {
-    const { directory } = this.catalog;
-    const present = (keys: Iterable<string>): readonly Instance[] =>
-      [...keys].flatMap((key) => directory.instance(key) ?? []);
-    const changed = present(this.pending);
+    const { catalog } = this;
+    const changed = this.present(this.pending);
     this.pending.clear();
-    const suspects = changed.flatMap((instance) => [
-      ...this.neighboursOf(instance),
-      ...this.namesakesOf(instance),
-      ...present(this.contested.get(consulIdOf(instance)) ?? []),
-    ]);
-    // All are judged before any is removed: each of two that have exchanged addresses is evidence against the other.
-    const formers = [...new Set(suspects)].filter((each) => claimOf(each) !== null && this.isFormer(each));
-    for (const former of formers) {
-      const { namespace, id, fence, address } = former;
-      this.deps.warnOfSharedId?.(
-        `removing the instance of the service ID ${JSON.stringify(consulIdOf(former))} at ${address}, because that ID has been registered again and its place is taken; if it still runs there, give each host its own IDs, and register it again`,
-      );
-      const options = { fence, keepsRoleHolder: true, by: "its ID has moved on" };
-      // After a failure, the next change of one of these instances or the next start of a member repeats it.
-      this.deps.api.deregister(namespace, id, options, server).catch(() => undefined);
+    const near = changed.flatMap((instance) => [instance, ...neighboursOf(catalog, instance)]);
+    const ids = new Set(near.map(consulIdOf));
+    const suspects = new Suspects(catalog, this.deps);
+    const replaced = new Set(changed.flatMap((instance) => suspects.replacedNamesakesOf(instance)));
+    const contested = [...ids].flatMap((id) => this.present(this.contested.get(id) ?? []));
+    this.judge(suspects, new Set([...near, ...contested]).difference(replaced), false);
+    for (const instance of replaced) this.remove(instance, "its ID was registered again at its address");
+    if (catalog.count("hidden") > hiddenMax)
+      this.cancelSweep ??= this.deps.clock.setTimer(() => this.sweep(), sweepMs);
+  }
+
+  /** `isOverdue`: the members that check these instances have had the time to write the verdicts. */
+  private judge(suspects: Suspects, instances: Iterable<Instance>, isOverdue: boolean): void {
+    const isConsistent = this.deps.api.modeOf(serviceNamespace) === "cp";
+    const verdicts = new Map<Instance, Hiding>();
+    // All are judged before any is changed: each of two that have exchanged addresses is evidence against the other.
+    for (const instance of instances) {
+      const wasHidden = isHidden(instance);
+      this.setContested(instance, wasHidden || suspects.strangersAt(instance).length > 0);
+      if (!wasHidden && suspects.isFormer(instance)) verdicts.set(instance, "hidden");
+      else if ((wasHidden || suspects.needsWitness(instance)) && suspects.isCleared(instance))
+        verdicts.set(instance, newestFenceAt(this.catalog, instance));
+    }
+    for (const [instance, hiding] of verdicts) {
+      // Another member's write takes the instance over, so it waits for a checker that is lost or does not serve Consul's API.
+      if (isOverdue || isConsistent || checkerOf(instance) === this.catalog.nodes.selfId)
+        void this.write(instance, hiding);
+      else this.postpone(instance);
     }
   }
 
-  private isFormer(instance: Instance): boolean {
-    if (this.namesakesOf(instance).some((each) => this.isLater(each, instance))) return true;
-    const newcomers = this.newcomersAt(instance).filter((each) => this.mayEvict(each, instance));
-    const successors = (
-      newcomers.length === 0 ? [] : this.catalog.named(`id ${consulIdOf(instance)}`)
-    ).filter((each) => each.service === instance.service && this.isLater(each, instance));
-    // A fleet that registers two services on one port does so on each of its hosts.
-    const strangers = newcomers.filter(
-      ({ service }) =>
-        !successors.some((each) => this.newcomersAt(each).some((one) => one.service === service)),
-    );
-    this.setContested(instance, strangers.length > 0);
-    return strangers.some((newcomer) =>
-      successors.some(
-        (successor) =>
-          (this.isLater(newcomer, successor) && !hasOutlived(instance, successor, newcomer)) ||
-          this.hasLeft(newcomer, successor),
-      ),
-    );
+  private async write(instance: Instance, hiding: Hiding): Promise<void> {
+    const { api, warnOfSharedId } = this.deps;
+    const name = `the instance of the service ID ${JSON.stringify(consulIdOf(instance))} at ${instance.address}`;
+    try {
+      if (!(await api.setHiding(instance, hiding))) return;
+    } catch {
+      this.postpone(instance);
+      return;
+    }
+    if (hiding === "hidden")
+      warnOfSharedId?.(
+        `hiding ${name}, because that ID has been registered again and its place is taken; if it still runs there, give each host its own IDs, and register it again; otherwise deregister ${longIdOf(instance)}`,
+      );
+    else if (isHidden(instance))
+      warnOfSharedId?.(`showing ${name} again, because another host runs the same two services on one port`);
   }
 
-  /** Whether the newcomer's ID has an earlier instance at the successor's endpoint. */
-  private hasLeft(newcomer: Instance, successor: Instance): boolean {
-    return this.neighboursOf(successor).some(
-      (each) => consulIdOf(each) === consulIdOf(newcomer) && this.isLater(newcomer, each),
-    );
+  private postpone(instance: Instance): void {
+    if (this.isStopped) return;
+    this.postponed.add(keyOf(instance));
+    this.cancelRetry ??= this.deps.clock.setTimer(() => {
+      const instances = this.present(this.postponed);
+      this.postponed.clear();
+      this.cancelRetry = null;
+      this.judge(new Suspects(this.catalog, this.deps), instances, true);
+    }, retryMs);
   }
 
-  /** A user needs no permission on the former instance, so its request must come from that address, or from the same client. */
-  private mayEvict(newcomer: Instance, { address, attributes }: Instance): boolean {
-    const { registeredFrom } = attributeNames;
-    const from = newcomer.attributes[registeredFrom];
-    return (this.deps.isOpen?.() ?? true) || from === address || from === attributes[registeredFrom];
+  private sweep(): void {
+    const { clock, registry } = this.deps;
+    const hidden = this.catalog.named("hidden");
+    // During a partition, a check may fail only on this side.
+    const failing = registry.standing().missing.length === 0 ? hidden.filter(isFailing) : [];
+    const dead = failing.filter((instance) => this.failing.has(keyOf(instance)));
+    this.failing = new Set(failing.map(keyOf));
+    const excess = Math.max(0, hidden.length - hiddenMax);
+    // Sorted alike at all members, so that they remove the same ones.
+    for (const instance of dead.slice(0, excess))
+      this.remove(instance, "it was hidden, and failed its check");
+    this.cancelSweep = excess === 0 ? null : clock.setTimer(() => this.sweep(), sweepMs);
   }
 
-  /** The instances of other services that registered an instance's endpoint after it. */
-  private newcomersAt(instance: Instance): readonly Instance[] {
-    return this.neighboursOf(instance).filter(
-      (each) => each.service !== instance.service && this.isLater(each, instance),
-    );
+  private remove({ namespace, id, fence }: Instance, by: string): void {
+    // After a failure, the next change or sweep repeats it.
+    this.deps.api
+      .deregister(namespace, id, { fence, keepsRoleHolder: true, by }, server)
+      .catch(() => undefined);
   }
 
-  /** All instances at an instance's address and port. */
-  private neighboursOf(instance: Instance): readonly Instance[] {
-    const name = endpointNameOf(instance);
-    return name === null || this.catalog.count(name) > neighboursMax ? [] : this.catalog.named(name);
-  }
-
-  /** All instances with an instance's service, ID and address. */
-  private namesakesOf(instance: Instance): readonly Instance[] {
-    return this.catalog
-      .named(`id ${consulIdOf(instance)} at ${instance.address}`)
-      .filter((each) => each.service === instance.service && routableAddressOf(each) !== null);
-  }
-
-  /** The directory does not show a repeated registration, so times come from the records. A CP namespace has only fences. */
-  private isLater(one: Instance, other: Instance): boolean {
-    const orderOf = ({ namespace, id, fence }: Instance): number =>
-      this.deps.registry.instance(namespace, id)?.stamps?.idUs ?? fence;
-    return orderOf(one) > orderOf(other);
+  private present(keys: Iterable<string>): readonly Instance[] {
+    return [...keys].flatMap((key) => this.catalog.directory.instance(key) ?? []);
   }
 
   private setContested(instance: Instance, isContested: boolean): void {
@@ -170,20 +182,6 @@ export class FormerInstances {
   }
 }
 
-/** Whether a check that has never failed would have noticed the instance's end before the newcomer came. */
-function hasOutlived(instance: Instance, successor: Instance, newcomer: Instance): boolean {
-  return instance.checks.some((check) => {
-    const noticeMs = noticeMsOf(check);
-    return (
-      reportedStatusOf(check) === "passing" &&
-      check.sinceMs <= instance.registeredMs + noticeMs &&
-      successor.registeredMs + noticeMs < newcomer.registeredMs
-    );
-  });
-}
-
-/** The longest time that a check needs to notice a failure. */
-function noticeMsOf({ probe, intervalMs, timeoutMs, failuresBeforeCritical }: Check): number {
-  if (probe.kind === "none" || probe.kind === "alias") return Number.POSITIVE_INFINITY;
-  return probe.kind === "ttl" ? probe.ttlMs : Math.max(1, failuresBeforeCritical) * (intervalMs + timeoutMs);
+function isFailing(instance: Instance): boolean {
+  return isHidden(instance) && instance.checks.some((check) => reportedStatusOf(check) === "critical");
 }

@@ -18,6 +18,7 @@ import {
   hasUniqueId,
   homeMemberOf,
   type Instance,
+  isHidden,
   isLocalhost,
   keyOf,
   nameCharsMax,
@@ -97,7 +98,7 @@ export class Identities {
     if (!ids.isShared(instance)) return id;
     const { Node } = nodes.of(instance);
     const own = this.ownOf(`id ${id}`, originsOf(this.catalog, from)).find(
-      (each) => nodes.of(each).Node === Node,
+      (each) => !isHidden(each) && nodes.of(each).Node === Node,
     );
     if (own === undefined || longIdOf(this.instance(id) ?? own) === id) return ids.of(instance);
     return own.id === instance.id ? id : longIdOf(instance);
@@ -107,15 +108,15 @@ export class Identities {
   onNode(node: CatalogNode, id: string): Instance | null {
     const { catalog } = this;
     const exact = this.instance(id);
-    if (exact !== null && catalog.ids.of(exact) === id && catalog.nodes.of(exact).Node === node.Node)
-      return exact;
+    const isNamed = exact !== null && (isHidden(exact) ? longIdOf(exact) : catalog.ids.of(exact)) === id;
+    if (isNamed && catalog.nodes.of(exact).Node === node.Node) return exact;
     const member = catalog.nodes.ofCluster.find((each) => each.node.Node === node.Node);
     const own = [
       ...catalog.named(`id ${id} on ${node.Node}`),
       ...catalog.named(`id ${id} from member ${member?.id}`),
     ].find((each) => catalog.nodes.of(each).Node === node.Node);
     if (own !== undefined || member === undefined) return own ?? null;
-    const all = catalog.named(`id ${id}`);
+    const all = this.ofAnyHost(`id ${id}`);
     const listed = all.filter((each) => catalog.nodes.of(each).Node === node.Node);
     // A floating instance may have moved to another member since the caller read its node.
     const there = listed.length > 0 ? listed : all.filter((each) => homeMemberOf(each) === member.id);
@@ -176,9 +177,12 @@ export class Identities {
     if (own.length > 0) return own;
     // A repeated deregistration or a late heartbeat must not reach the instance of the host that is left.
     if (origins.some((origin) => this.catalog.wasSharedWith(name, origin))) return [];
-    return this.catalog
-      .named(name)
-      .filter((each) => !origins.some((origin) => this.hasGivenUp(origin, each)));
+    return this.ofAnyHost(name).filter((each) => !origins.some((origin) => this.hasGivenUp(origin, each)));
+  }
+
+  /** The instances with a name. Other hosts reach a hidden one only by its long ID. */
+  private ofAnyHost(name: string): readonly Instance[] {
+    return this.catalog.named(name).filter((each) => !isHidden(each) || name === `id ${longIdOf(each)}`);
   }
 
   /** Whether a host gave up its own instance with the same ID while this one was registered. */
@@ -216,7 +220,8 @@ export class Identities {
   }
 
   /** Of several instances, the one that this member lists. */
-  private choose(found: readonly Instance[], what: string): Instance | null {
+  private choose(named: readonly Instance[], what: string): Instance | null {
+    const found = named.every(isHidden) ? named : named.filter((each) => !isHidden(each));
     if (found.length <= 1) return found[0] ?? null;
     const [here, other] = found.filter((each) => this.isHere(each));
     if (here !== undefined && other === undefined) return here;

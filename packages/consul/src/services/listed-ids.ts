@@ -6,7 +6,7 @@
  * depends only on the records, so all members agree on it.
  */
 
-import { type Directory, hostMemberOf, type Instance, keyOf } from "@quorate/registry";
+import { type Directory, hostMemberOf, type Instance, isHidden, keyOf } from "@quorate/registry";
 import { consulIdOf, longIdOf } from "./description.ts";
 import type { Nodes } from "./nodes.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
@@ -104,7 +104,7 @@ export class ListedIds {
           ? []
           : (this.directory.instance(keyOf({ namespace: serviceNamespace, id: each })) ?? []),
       )
-      .filter((each) => consulIdOf(each) === id && nodes.of(each).Node === Node);
+      .filter((each) => !isHidden(each) && consulIdOf(each) === id && nodes.of(each).Node === Node);
   }
 }
 

@@ -32,9 +32,8 @@ export class Reconciler {
     this.deps = deps;
     const { directory } = catalog;
     const examineAll = (): void => {
-      for (const namespace of [serviceNamespace, nodeNamespace])
-        for (const service of directory.services(namespace))
-          for (const instance of directory.instances(namespace, service)) this.examine(instance);
+      for (const instance of directory.all())
+        if ([serviceNamespace, nodeNamespace].includes(instance.namespace)) this.examine(instance);
     };
     const memberIds = (): readonly number[] => deps.cluster.members().map(({ id }) => id);
     let known = memberIds();

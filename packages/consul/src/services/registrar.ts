@@ -9,9 +9,12 @@ import { backoffMs, pause } from "@quorate/foundation";
 import {
   type Check,
   type Health,
+  hidingAttribute,
   homeMemberOf,
   hostMemberOf,
   type Instance,
+  isHidden,
+  keyOf,
   namespacePrefix,
   originOf,
   type Registration,
@@ -27,6 +30,7 @@ import { findCheck, nodeMaintenancePrefix } from "./description.ts";
 import { hasNodeAddress, Identities, originsOf } from "./identity.ts";
 import { isTakenOver, nodeNamespace, nodeRegistration } from "./nodes.ts";
 import { attributeNames, checked, serviceNamespace } from "./service-definition.ts";
+import { newestFenceAt } from "./suspects.ts";
 
 /** The registry calls that check the caller's permissions. */
 export type RegistryAccess = Pick<
@@ -37,6 +41,7 @@ export type RegistryAccess = Pick<
   | "deregister"
   | "report"
   | "setMaintenance"
+  | "setHiding"
   | "demandService"
   | "standing"
 >;
@@ -108,7 +113,13 @@ export class Registrar {
       },
     };
     const { id, fallbackId, origin, former, duplicates } = this.identities.place(complete, caller.address);
-    const placed = checked(withFallbackId(this.deps.registry, { ...complete, id }, fallbackId, origin));
+    // A hidden instance has probably ended, and a new fence tells its neighbours that it is the later one.
+    const isNewLife = former !== null && isHidden(former);
+    const mark = isNewLife ? undefined : former?.attributes[hidingAttribute];
+    const attributes = { ...complete.attributes, ...(mark === undefined ? {} : { [hidingAttribute]: mark }) };
+    const placed = checked(
+      withFallbackId(this.deps.registry, { ...complete, id, attributes }, fallbackId, origin),
+    );
     const isLocal = nodes.isLocal(caller.address);
     // The probes that a remote client defined must not gain access to this host.
     const dropsProbes =
@@ -121,6 +132,7 @@ export class Registrar {
       !originsOf(this.catalog, caller.address).includes(originOf(former)) &&
       (former.address !== placed.address || former.port !== placed.port);
     const options = {
+      isNewLife,
       replacesChecks: replacesChecks || dropsProbes || isSuccessor,
       keepsRoleHolder: isSuccessor,
       hostMember: isLocal && !isConsistent ? nodes.selfId : null,
@@ -129,9 +141,11 @@ export class Registrar {
     const instance = await this.api.register(placed, options, permitted(placed, caller));
     for (const duplicate of duplicates) await this.remove(duplicate, caller, true);
     this.warnOf(given.service);
-    const maintenance = nodes.record(nodes.self.Node)?.maintenance ?? null;
+    const ofNode = nodes.record(nodes.self.Node)?.maintenance ?? null;
+    const maintenance =
+      (isNewLife ? former.maintenance : null) ?? (ofNode === null ? null : nodeMaintenancePrefix + ofNode);
     if (maintenance !== null && instance.maintenance === null)
-      await this.maintain(instance, nodeMaintenancePrefix + maintenance, caller);
+      await this.maintain(instance, maintenance, caller);
   }
 
   /** Removes a service, whichever member checks it. @throws ConsulError 404 */
@@ -144,6 +158,13 @@ export class Registrar {
     const instance = this.identities.service(id, caller.address);
     if (instance !== null) return instance;
     throw unknownService(id);
+  }
+
+  /** {@link find} for a response, which shows no hidden instance. */
+  findListed(id: string, caller: RegistryCaller): Instance {
+    const instance = this.find(id, caller);
+    if (isHidden(instance)) throw unknownService(id);
+    return instance;
   }
 
   /** The ID with which the agent API lists an instance for a caller. */
@@ -165,6 +186,8 @@ export class Registrar {
     if (verdict === "unknown-check")
       throw new ConsulError(500, `CheckID ${JSON.stringify(check)} does not have associated TTL`);
     if (verdict !== "taken") throw new ConsulError(404, unknown);
+    if (isHidden(instance) && originsOf(this.catalog, caller.address).includes(originOf(instance)))
+      await this.show(instance);
   }
 
   /** Adds a check to a service, or (null) to this host. @throws ConsulError 404 */
@@ -243,6 +266,7 @@ export class Registrar {
     const known = this.at(host, id);
     if (known !== null && known.attributes[attributeNames.external] === undefined) {
       await this.update(known, overridden(known, registration), caller);
+      if (isHidden(known)) await this.show(known);
       return;
     }
     const hosts = this.catalog.nodes.find(host)?.Address ?? "";
@@ -395,6 +419,13 @@ export class Registrar {
         throw new ConsulError(404, error.message);
       throw error;
     }
+  }
+
+  /** Shows a hidden instance that has proved to run. */
+  private async show(known: Instance): Promise<void> {
+    const instance = this.catalog.directory.instance(keyOf(known));
+    if (instance?.fence === known.fence && isHidden(instance))
+      await this.api.setHiding(instance, newestFenceAt(this.catalog, instance));
   }
 
   private maintain(instance: Instance, reason: string | null, caller: RegistryCaller): Promise<boolean> {

@@ -3,7 +3,7 @@
  * service has moved and left its former instance behind.
  */
 
-import { type Instance, isFromRemoteHost } from "@quorate/registry";
+import { type Instance, isFromRemoteHost, isHidden } from "@quorate/registry";
 import type { ServiceCatalog } from "./catalog.ts";
 import { consulIdOf } from "./description.ts";
 import { serviceNamespace } from "./service-definition.ts";
@@ -18,7 +18,7 @@ export function watchSharedIds(catalog: ServiceCatalog, warn: (message: string) 
     if (former !== null || present?.namespace !== serviceNamespace || !isFromRemoteHost(present)) return;
     const id = consulIdOf(present);
     if (warned.has(id) || warned.size >= warningsMax) return;
-    const instances = catalog.floating(id);
+    const instances = catalog.floating(id).filter((each) => !isHidden(each));
     if (instances.length < 2 || catalog.hasUniqueIds) return;
     warned.add(id);
     const endpoints = instances.slice(0, 2).map(endpointOf).join(" and ");

@@ -3,6 +3,7 @@
  */
 
 import type { Directory } from "../directory.ts";
+import { isHidden } from "../records/hiding.ts";
 import { type Instance, keyOf, worstCheckOf } from "../records/instance.ts";
 
 /** Instances of one service, whichever member checks them. */
@@ -72,7 +73,7 @@ function add(counts: ServiceCounts, instance: Instance, by: 1 | -1): void {
   if (instance.protection !== null) counts.protected += by;
   if (instance.isDraining || instance.maintenance !== null || instance.isHostLost === true) return;
   const health = worstCheckOf(instance);
-  if (health === "critical") return;
+  if (health === "critical" || isHidden(instance)) return;
   counts.healthy += by;
   if (instance.flapping !== null) counts.heldBack += by;
   else if (health === "passing") counts.stable += by;

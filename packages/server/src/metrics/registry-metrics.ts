@@ -9,6 +9,7 @@ import {
   type Health,
   healthOf,
   type Instance,
+  isHidden,
   type Prober,
   type RegistryEvent,
   type RegistryLinks,
@@ -127,7 +128,7 @@ export class RegistryMetrics {
 
   private follow(directory: Directory): void {
     const count = (instance: Instance | null, by: 1 | -1): void => {
-      if (instance === null) return;
+      if (instance === null || isHidden(instance)) return;
       let tally = this.tallies.get(instance.namespace);
       if (tally === undefined) this.tallies.set(instance.namespace, (tally = { ...emptyTally }));
       tally[healthOf(instance)] += by;

@@ -262,7 +262,7 @@ export class ConsistentNamespaces {
     return verdict;
   }
 
-  /** Changes an instance, or with a fence only that incarnation. Returns false if it does not exist. */
+  /** Changes an instance, or with a fence only that incarnation; `change` may return it as it is. False if it does not exist. */
   async edit(
     namespace: string,
     id: string,
@@ -275,6 +275,7 @@ export class ConsistentNamespaces {
       if (stored === null) return false;
       const { instance, kv } = stored;
       const changed = change(instance);
+      if (changed === instance) return true;
       const put = putRequest({ key: kv.key, value: Buffer.from(encodeEndpoint(changed)), lease: kv.lease });
       if (!(await this.change([unchanged(kv)], [put], caller)).succeeded) continue;
       // A change with a fence is the process's own, and a process that drains itself does not register again.
