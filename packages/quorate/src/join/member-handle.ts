@@ -30,6 +30,12 @@ const stopTimeoutMs = 35_000;
  */
 const youngGenerationMiB = 12;
 
+/**
+ * Node's flags for proxies and certificates that apply to each thread separately; the others of that kind apply to the whole process.
+ * The thread must not inherit the rest (inspector, loaders, test runners).
+ */
+const inheritedFlags = /^--(?:no[-_])?use[-_](?:env[-_]proxy|system[-_]ca)(?:=|$)/;
+
 /** The remedies in terms of `join`'s options. */
 const remedies: Partial<Record<JoinErrorCode, string>> = {
   "address-in-use":
@@ -68,11 +74,10 @@ export class MemberHandle {
     data: Omit<ThreadData, "ended">,
     log: ServerLog = standardErrorLog(),
   ) {
-    // The thread must not inherit the process's flags (inspector, loaders, test runners).
     const worker = startThread(threadFile, withoutPreloads(process.env["NODE_OPTIONS"] ?? ""), {
       name: "quorate",
       workerData: { ...data, ended: this.ended },
-      execArgv: [],
+      execArgv: process.execArgv.filter((flag) => inheritedFlags.test(flag)),
       resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMiB },
     });
     const [ready, failed] = [Promise.withResolvers<Ready>(), Promise.withResolvers<JoinError>()];
