@@ -1,10 +1,11 @@
-/** The log of `startMember`. */
+/** The logs of `startMember` and `join`. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { defineMachine, startMember } from "@quorate/quorate";
-import { freePorts, scratch, until } from "@quorate/testkit";
+import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { library } from "@quorate/testkit/fixtures/processes";
 
 const machine = defineMachine({ initial: {}, commands: {} });
 
@@ -36,4 +37,14 @@ test("a start that waits says so on standard error, or in the given log", async 
   assert.match(printed(), /cannot connect to b.*secret/);
   assert.doesNotMatch(printed(), new RegExp(`no response from ${peers.a}|quorate init|knows`));
   await assert.rejects(startMember({ ...settingsOf("a"), log: "file" as never }), /log must be console/);
+});
+
+test("join writes a job's error to the given log once, and emits no process warning", async (context) => {
+  const program = `const { join } = await import(${JSON.stringify(library)});
+    const write = (level, message, { event }) => event === "job-failed" && (console.log(level, message), cluster.close());
+    const cluster = await join({ log: { write } });
+    cluster.schedule("report", new Date(Date.now() + 1000), () => Promise.reject(new Error("no paper")));`;
+  const app = new Subprocess([process.execPath, "--input-type=module", "--eval", program], { test: context });
+  assert.equal((await app.ended).code, 0, app.output);
+  assert.match(app.output.trim(), /^error .*report.*no paper$/);
 });

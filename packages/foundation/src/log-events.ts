@@ -190,7 +190,7 @@ export const logEvents = {
   "bootstrap-waiting": ["info", "unheard"],
   /** A new peer has a different `--initial-cluster`. */
   "bootstrap-mismatch": ["warn", "peer"],
-  /** The member cannot join the cluster yet. */
+  /** The member cannot join the cluster yet. The level is `warn` if the `reason` is `awaits-init`. */
   "join-waiting": ["info", "error"],
   /** The autopilot changed the membership, or moved the leadership. */
   "autopilot-acted": ["info", "decision"],
@@ -417,4 +417,12 @@ export type CodedLine<Codes extends LogEventCode = LogEventCode> = {
 /** The level at which a code is written. */
 export function levelOfCode<Code extends LogEventCode>(code: Code): (typeof logEvents)[Code][0] {
   return logEvents[code][0];
+}
+
+/** The level of a line: that of its code, but a wait that only an operator can end is a warning. */
+export function levelOfLine<Code extends LogEventCode>(
+  code: Code,
+  fields: Fields | undefined,
+): (typeof logEvents)[Code][0] | "warn" {
+  return code === "join-waiting" && fields?.["reason"] === "awaits-init" ? "warn" : levelOfCode(code);
 }

@@ -3,7 +3,7 @@
  */
 
 import { EventLog } from "@quorate/daemon/event-log";
-import { type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
+import { type CodedLine, levelOfCode, levelOfLine } from "@quorate/foundation/log-events";
 import { definiteError } from "@quorate/foundation/member-error";
 import {
   type DiskMember,
@@ -62,7 +62,7 @@ export async function startMember(
   };
   events.open({
     write(...[event, message, fields]: CodedLine) {
-      const level = levelOfCode(event);
+      const level = levelOfLine(event, fields);
       write(level === "fatal" ? "error" : level, message, { event, ...fields });
     },
     isEnabled: (level) => level !== "debug",

@@ -2,7 +2,7 @@
  * The server's log: what an embedder supplies, and the coded lines that are written to it.
  */
 
-import { type CodeAt, type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
+import { type CodeAt, type CodedLine, levelOfLine } from "@quorate/foundation/log-events";
 
 /** The severity of a log line. */
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -20,7 +20,8 @@ export type Logger = (...line: ServerLine) => void;
 
 /** Makes a logger that writes to `log`, or nowhere. */
 export function loggerFor(log: ServerLog | undefined): Logger {
-  return (...[event, message, fields]) => log?.write(levelOfCode(event), message, { event, ...fields });
+  return (...[event, message, fields]) =>
+    log?.write(levelOfLine(event, fields), message, { event, ...fields });
 }
 
 /** Adds fields to a line. */

@@ -28,6 +28,8 @@ export type ErrorListener = (error: Error) => unknown;
 export type Observer = {
   /** Called for an error that no listener takes. */
   readonly onUnhandled: (text: string, stack: string | undefined) => void;
+  /** Whether the application's own log gets those errors, so that a process warning would only repeat them. */
+  readonly replacesWarnings?: boolean;
   /** Called while a schedule's record shows that it is failing, and once when that ends. */
   readonly onScheduleHealth: (name: string, isFailing: boolean) => void;
   /** Called, in place of a process warning, when a close has been waiting for some seconds. */
@@ -176,7 +178,8 @@ export class Coordinator {
       const detail = error instanceof ClientError ? undefined : error.stack;
       const message = error instanceof ClientError ? error.message : messageWithCauses(error);
       const text = message.includes(subject) ? message : `${subject}: ${message}`;
-      emitWarning(text, { code: "QUORATE_COORDINATION", detail });
+      if (this.observer?.replacesWarnings !== true)
+        emitWarning(text, { code: "QUORATE_COORDINATION", detail });
       // A member logs missed slots from their records.
       if (!(error instanceof ClientError && error.code === "skipped"))
         this.observer?.onUnhandled(text, detail);

@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { dirname } from "node:path";
-import { type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
+import { type CodedLine, levelOfLine } from "@quorate/foundation/log-events";
 import type { ServerLog } from "@quorate/server";
 import pino from "pino";
 import { environmentError } from "../daemon-error.ts";
@@ -96,7 +96,7 @@ export function writerFor(
     logger[level](fields, message);
   };
   const write: Log["write"] = (...[event, message, fields]) =>
-    emit(levelOfCode(event), message, { event, ...fields });
+    emit(levelOfLine(event, fields), message, { event, ...fields });
   return {
     isEnabled: (level) => logger.isLevelEnabled(level),
     write,

@@ -231,6 +231,7 @@ async function createClient(
     { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind) },
   );
   observe(client, {
+    replacesWarnings: reports.log !== undefined,
     onUnhandled(text, stack) {
       // By default, Node prints the process warning to standard error.
       if (reports.log !== undefined || process.listenerCount("warning") === 0)

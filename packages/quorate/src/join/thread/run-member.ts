@@ -175,9 +175,9 @@ async function runAsGuest(): Promise<boolean> {
     if (note.status?.reason === "awaits-init" && note.status.message !== status.message)
       outbox.send({
         kind: "log",
-        level: "info",
+        level: "warn",
         message: note.status.message,
-        fields: { event: "join-waiting" },
+        fields: { event: "join-waiting", reason: "awaits-init" },
       });
     status = note.status ?? status;
     outbox.send({ kind: "health", status });
