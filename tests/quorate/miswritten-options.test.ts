@@ -81,7 +81,7 @@ for (const [what, spoil, problem] of [
 
 test("a quote inside a path, and line breaks in a secret, are accepted", async (context) => {
   enterEmptyFolder(context);
-  const secret = "the first secret of two\nthe second secret of two\n";
+  const secret = `${"01".repeat(32)}\n${"23".repeat(32)}\n`;
   await (await join({ dataDir: "ada's data", expect: 1, secret })).close();
   assert.deepEqual(readdirSync("."), ["ada's data"]);
 });

@@ -222,5 +222,6 @@ guarantee(
     useUntil(cluster, "abc", 2 * 24 * 3_600_000 + 30_000);
     await startWaiting(cluster, "abc");
     assert.ok(cluster.logged(/a: join-waiting: .*more than two days ahead/));
+    assert.equal((await init(cluster, "a")).outcome, "founded");
   },
 );
