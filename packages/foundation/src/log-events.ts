@@ -355,7 +355,7 @@ export const logEvents = {
   "instance-flapping": ["warn"],
   /** A service name does not work in DNS. */
   "service-name-invalid": ["warn"],
-  /** A service ID has gained a second instance, or its former one is removed: hosts share it, or a service has moved. */
+  /** A service ID has gained a second instance, or one is hidden or shown again: hosts share it, or a service has moved. */
   "service-id-shared": ["warn"],
   /** A member does not respond, so the other members took over its service instances. */
   "registry-peer-lost": ["warn", "peerId"],
