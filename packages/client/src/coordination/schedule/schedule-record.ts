@@ -13,6 +13,7 @@ import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { busyError, explain, stoppedError } from "../errors.ts";
 import { FinishedNames, type NameHistory } from "./finished-names.ts";
+import { positionAt } from "./local-cursor.ts";
 import { comparedKeys, leaseAfter } from "./schedule-changes.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
 import { slotsOf } from "./schedule-options.ts";
@@ -103,7 +104,7 @@ export class ScheduleRecord {
       FinishedNames.of(this.deps.coordinator).checkUnread(state);
     const cursor = Math.max(history?.finishedMs ?? 0, history?.forgottenMs ?? 0);
     if (state !== null && state.cursor < cursor)
-      return { ...state, cursor, next: slotsOf(this.deps.coordinator, state).next(cursor) };
+      return { ...state, ...positionAt(slotsOf(this.deps.coordinator, state), cursor) };
     if (state !== null) return state;
     throw new ClientError("not-found", `there is no ${this.subject}`, {
       remedy: "check the name against schedules.list(); a single date is deleted soon after its run",

@@ -5,6 +5,14 @@
 
 import { backoffMs } from "@quorate/foundation";
 import {
+  earliestNext,
+  type MomentChoice,
+  positionAt,
+  slotsAfter,
+  slotsOfBacklog,
+  withLocalCursor,
+} from "./local-cursor.ts";
+import {
   type ActiveRun,
   type Backlog,
   dateOf,
@@ -18,7 +26,7 @@ import {
   type Timing,
   withPastRun,
 } from "./schedule-state.ts";
-import type { Slots } from "./slots.ts";
+import type { SlotSequence, Slots } from "./slots.ts";
 
 /** The options that decide what runs. `ScheduleOptions` documents them. */
 export type ScheduleRules = Timing & {
@@ -35,6 +43,9 @@ export type ScheduleRules = Timing & {
   /** The rules for a timing in the backlog. Throws ClientError `invalid`. */
   readonly rulesOf: (timing: Timing) => ScheduleRules;
 };
+
+/** The rules with only those slots that remain after a record's cursor or in a backlog. */
+type Rules = Omit<ScheduleRules, "slots"> & { readonly slots: SlotSequence };
 
 /** How an attempt on this replica ended. */
 export type RunOutcome = Pick<PastRun, "status" | "detail" | "endedAt" | "result">;
@@ -81,7 +92,7 @@ export type Step = {
 
 /** The slots in `(cursor, until]` of the record's own timing, or of one in its backlog. */
 type Track = Pick<ScheduleState, "cursor" | "timedAt" | "argument"> & {
-  readonly rules: ScheduleRules;
+  readonly rules: Rules;
   readonly until: number;
   readonly backlog: Backlog | null;
 };
@@ -109,17 +120,20 @@ const firstRunMsMax = 600_000;
 const handOverMsMax = 5_000;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
+const ownMoments: MomentChoice = { lateMs: 0, lostMs: 0 };
 const retryBackoff = { firstMs: 1_000, maxMs: 60_000 };
 
 /** The record of a schedule that has missed nothing up to `cursor`. */
 export function newState({ cron, timezone, slots }: ScheduleRules, cursor: number): ScheduleState {
-  return { version: 1, cron, timezone, cursor, next: slots.next(cursor), active: [], history: [] };
+  return { version: 1, cron, timezone, ...positionAt(slots, cursor), active: [], history: [] };
 }
 
 /** Computes a replica's next write. `stored` is null if the schedule is new. */
-export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
-  const record = stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs));
-  const known = skipDone(keepRescheduled(record, rules, view), rules, view);
+export function nextStep(stored: ScheduleState | null, given: ScheduleRules, view: ReplicaView): Step {
+  const record =
+    stored === null ? newState(given, Math.max(view.sinceMs, view.doneMs)) : readLocal(stored, given);
+  const known = skipDone(keepRescheduled(record, given, view), given, view);
+  const rules = rulesAfter(known, given, view);
   const isOwn = hasTimingOf(known, rules);
   // An override replaces all declarations.
   const versions = known.override === undefined ? (view.versions ?? []) : [];
@@ -127,7 +141,7 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   const others = versions.filter((each) => !peers.includes(each));
   const sinceMs = Math.min(view.sinceMs, ...peers.map((each) => each.sinceMs));
   const adopted = isOwn ? known : adopt(known, rules, { ...view, sinceMs });
-  const before = passDeparted(adopted, rules, others);
+  const before = passDeparted(adopted, known, rules, others);
   let state = before;
   const ended: ActiveRun[] = [];
   for (const run of before.active) {
@@ -141,22 +155,63 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   if (rules.delivery === "at-most-once") state = skipLost(state, rules, view);
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
-  if (known === stored && state === adopted && (isOwn || view.isRegistered))
+  const staleAtMs = view.mayClaim && isOwn ? staleAt(state, rules) : Number.POSITIVE_INFINITY;
+  const isUnchanged = known === record && state === adopted && view.nowMs < staleAtMs;
+  if (stored !== null && isUnchanged && (isOwn || view.isRegistered))
     return {
       state: stored,
       ended,
       claimed,
-      wakeAtMs: view.mayClaim ? wakeTime(state, rules, view.nowMs) : null,
+      wakeAtMs: view.mayClaim ? wakeTime(state, rules, view.nowMs, staleAtMs) : null,
     };
   // A slot that both timings name, and that this step has claimed or skipped, is done.
   const passedMs = state.cursor > before.cursor ? state.cursor - 1 : state.cursor;
   const replaced = isSameTiming(known, rules) ? { ...known, next: null } : known;
   state = keepPassed(withBacklog(state, replaced, passedMs), replaced, passedMs, others, rules, view);
-  return { state: { ...state, next: rules.slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
+  return { state: withCursor(state, rules.slots, state.cursor), ended, claimed, wakeAtMs: null };
+}
+
+/** The first slot after a record's cursor by these rules; null if there is none. */
+export function nextAfter(state: ScheduleState, rules: ScheduleRules, nowMs: number): number | null {
+  const choice = { lateMs: nowMs - rules.graceMs, lostMs: 0 };
+  return slotsAfter(readLocal(state, rules), rules, choice).next(state.cursor);
+}
+
+function readLocal(state: ScheduleState, rules: ScheduleRules): ScheduleState {
+  if (state.timezone !== rules.slots.zone) return state;
+  const own = isSameTiming(state, rules) ? rules : readRules(state, rules);
+  return own === null ? state : withLocalCursor(state, own.slots);
+}
+
+function rulesAfter(position: Position, rules: ScheduleRules, view: ReplicaView): Rules {
+  const { nowMs, waitedMs = 0, doneMs, lostUntilMs = 0 } = view;
+  const slots = slotsAfter(position, rules, {
+    lateMs: nowMs - waitedMs - rules.graceMs,
+    lostMs: rules.delivery === "at-most-once" ? Math.max(doneMs, lostUntilMs) : 0,
+  });
+  return { ...rules, slots };
+}
+
+/**
+ * When a replica writes its later moment in place of the record's `next`, which no replica with the writer's time zone data has claimed.
+ * Readers would take that slot for a missed one.
+ */
+function staleAt({ cursor, next }: ScheduleState, { slots, graceMs }: Rules): number {
+  const isMoved = slots.zone !== null && next !== null && (slots.next(cursor) ?? next) > next;
+  return isMoved ? next + graceMs : Number.POSITIVE_INFINITY;
+}
+
+function backlogRules(backlog: Backlog, rules: ScheduleRules): Rules {
+  return { ...rules, slots: slotsOfBacklog(backlog, rules.slots) };
+}
+
+function withCursor(before: ScheduleState, slots: SlotSequence, cursor: number): ScheduleState {
+  const { local: _, ...state } = before;
+  return { ...state, ...positionAt(slots, cursor) };
 }
 
 /** Gives a record the timing of a replica's declaration, which has missed nothing before it was deployed. */
-function adopt(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+function adopt(before: ScheduleState, rules: Rules, view: ReplicaView): ScheduleState {
   const { override: _, ...declared } = before;
   const state = { ...(rules.isOverride === true ? before : declared), ...timingOf(rules) };
   if (isSameTiming(before, rules)) return state;
@@ -171,25 +226,34 @@ function adopt(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): 
   return { ...(isDropped ? withSkipped(state, dateMs, dateMs, view, pastReason) : state), cursor };
 }
 
-/** The first and the last slot that a version has in `(cursor, untilMs]`. */
+/** The first and the last slot that a version has after a position, up to `untilMs`. */
 function spanOf(
   version: Version,
-  cursor: number,
+  position: Position,
   untilMs: number,
-  rules: ScheduleRules,
+  rules: Rules,
 ): { readonly next: number; readonly until: number } | null {
-  const [lo, hi] = [Math.max(cursor, version.sinceMs), Math.min(untilMs, version.untilMs)];
-  const slots = lo < hi ? readRules(version, rules)?.slots : undefined;
+  const [lo, hi] = [Math.max(position.cursor, version.sinceMs), Math.min(untilMs, version.untilMs)];
+  const read = lo < hi ? readRules(version, rules) : null;
+  const slots = read && slotsAfter(position, read, ownMoments);
   const until = slots?.last(lo, hi) ?? null;
   return until === null ? null : { next: slots?.next(lo) ?? until, until };
 }
 
 /** Moves the cursor past the slots of replicas that have left, which nobody else would claim, but past none of this timing. */
-function passDeparted(state: ScheduleState, rules: ScheduleRules, others: readonly Version[]): ScheduleState {
+function passDeparted(
+  state: ScheduleState,
+  known: Position,
+  rules: Rules,
+  others: readonly Version[],
+): ScheduleState {
   const departed = others.filter(({ untilMs }) => Number.isFinite(untilMs));
   if (departed.length === 0) return state;
   const untilMs = (rules.slots.next(state.cursor) ?? Number.POSITIVE_INFINITY) - 1;
-  const lasts = departed.flatMap((each) => spanOf(each, state.cursor, untilMs, rules)?.until ?? []);
+  const lasts = departed.flatMap(
+    (each) =>
+      spanOf({ ...each, sinceMs: Math.max(each.sinceMs, state.cursor) }, known, untilMs, rules)?.until ?? [],
+  );
   return lasts.length === 0 ? state : { ...state, cursor: Math.max(...lasts) };
 }
 
@@ -202,14 +266,14 @@ function keepPassed(
   known: Position,
   passedMs: number,
   others: readonly Version[],
-  rules: ScheduleRules,
+  rules: Rules,
   recorder: Recorder,
 ): ScheduleState {
   let state = passed;
   let hasBacklog = known.next !== null && known.next <= passedMs;
   const unrecorded = others.filter((each) => !isSameTiming(each, known));
   for (const same of Map.groupBy(unrecorded, ({ cron, timezone }) => `${cron} ${timezone}`).values()) {
-    const spans = same.flatMap((each) => spanOf(each, known.cursor, passedMs, rules) ?? []);
+    const spans = same.flatMap((each) => spanOf(each, known, passedMs, rules) ?? []);
     if (same[0] === undefined || spans.length === 0) continue;
     const next = Math.min(...spans.map((span) => span.next));
     const until = Math.max(...spans.map((span) => span.until));
@@ -222,7 +286,7 @@ function keepPassed(
 }
 
 /** `reschedule` keeps only the due slots of the record's own timing. This keeps those of the other versions. */
-function keepRescheduled(state: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+function keepRescheduled(state: ScheduleState, rules: Rules, view: ReplicaView): ScheduleState {
   const { passed, ...rest } = state;
   if (passed === undefined) return state;
   const kept = keepPassed(rest, passed, passed.until, view.versions ?? [], rules, view);
@@ -235,10 +299,11 @@ function timingOf({ cron, timezone }: Timing): Timing {
 
 /** Keeps the slots up to `until` that a record had not done before its timing was replaced. */
 function withBacklog(state: ScheduleState, replaced: ScheduleState, until: number): ScheduleState {
-  const { next, timedAt, argument } = replaced;
+  const { next, local, timedAt, argument } = replaced;
   if (next === null || next > until) return state;
   const entry = {
     ...{ ...timingOf(replaced), next, until },
+    ...(local?.cursor === replaced.cursor && { local }),
     ...(timedAt !== undefined && { timedAt }),
     ...(argument !== undefined && { argument }),
   };
@@ -259,11 +324,9 @@ export function withTiming(
   const dateMs = dateOf(timing) ?? Number.POSITIVE_INFINITY;
   if (dateMs <= Math.max(state.cursor, nowMs - 1_000)) return null;
   const cursor = Math.max(state.cursor, Math.min(nowMs, dateMs - 1));
+  const remaining = slotsAfter(state, { ...timing, slots }, ownMoments);
   return {
-    ...withBacklog(state, state, cursor),
-    ...timing,
-    cursor,
-    next: slots.next(cursor),
+    ...withCursor({ ...withBacklog(state, state, cursor), ...timing }, remaining, cursor),
     timedAt: nowMs,
   };
 }
@@ -272,19 +335,30 @@ export function withTiming(
 function skipDone(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
   let state = before;
   for (const [index, each] of (before.backlog ?? []).toReversed().entries())
-    if (index >= backlogMax || readRules(each, rules)?.slots.next(each.next - 1) !== each.next)
-      state = moveBacklog(withSkipped(state, each.next, each.until, view, backlogReason), each, null);
+    if (index >= backlogMax || !canRun(each, rules))
+      state = moveBacklog(withSkipped(state, each.next, each.until, view, backlogReason), each, {
+        next: null,
+      });
   // A record from a backup lacks the later claims. At-least-once repeats them, because their effects may be gone too.
   const restoredMs = rules.delivery === "at-most-once" ? view.doneMs : 0;
   const untilMs = Math.max(restoredMs, view.finishedMs ?? 0);
   if (state.cursor >= untilMs) return state;
-  const own = isSameTiming(state, rules) ? rules : (readRules(state, rules) ?? rules);
+  const own = rulesAfter(
+    state,
+    isSameTiming(state, rules) ? rules : (readRules(state, rules) ?? rules),
+    view,
+  );
   const reason = untilMs === view.finishedMs ? finishedReason : lossReason;
   for (const track of tracksOf(state, own)) state = skip(state, track, untilMs, view, reason);
-  return { ...state, cursor: untilMs, next: own.slots.next(untilMs) };
+  return withCursor(state, own.slots, untilMs);
 }
 
-function readRules(timing: Timing, { rulesOf }: ScheduleRules): ScheduleRules | null {
+function canRun(backlog: Backlog, rules: Rules): boolean {
+  const read = readRules(backlog, rules);
+  return read !== null && backlogRules(backlog, read).slots.next(backlog.next - 1) === backlog.next;
+}
+
+function readRules(timing: Timing, { rulesOf }: Rules): ScheduleRules | null {
   try {
     return rulesOf(timing);
   } catch {
@@ -307,7 +381,7 @@ export function mayHaveRun(
 }
 
 /** Records what {@link mayHaveRun} as skipped. A clock that is behind skips those slots as they become due. */
-function skipLost(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+function skipLost(before: ScheduleState, rules: Rules, view: ReplicaView): ScheduleState {
   const { replica, nowMs, lostUntilMs = 0 } = view;
   const { request } = before;
   let state = before;
@@ -326,7 +400,7 @@ export function passedOver(endedAt: number): RunOutcome {
 }
 
 /** Whether the record says that the schedule runs at the times of these rules. */
-export function hasTimingOf(state: ScheduleState, rules: ScheduleRules): boolean {
+export function hasTimingOf(state: ScheduleState, rules: Omit<ScheduleRules, "slots">): boolean {
   return isSameTiming(state, rules) && (state.override === undefined || rules.isOverride === true);
 }
 
@@ -380,12 +454,7 @@ function lost(endedAt: number): RunOutcome {
   return { status: "lost", detail: "", endedAt };
 }
 
-function endRun(
-  state: ScheduleState,
-  run: ActiveRun,
-  outcome: RunOutcome,
-  rules: ScheduleRules,
-): ScheduleState {
+function endRun(state: ScheduleState, run: ActiveRun, outcome: RunOutcome, rules: Rules): ScheduleState {
   const { slot, attempt, replica, startedAt } = run;
   const active = state.active.filter((other) => runId(other) !== runId(run));
   const { busy, ...recorded } = withPastRun(state, { slot, attempt, replica, startedAt, ...outcome });
@@ -412,11 +481,7 @@ function endRun(
 
 type Start = (slot: number, attempt: number, argument?: unknown) => ActiveRun;
 
-function claim(
-  state: ScheduleState,
-  rules: ScheduleRules,
-  view: ReplicaView,
-): Pick<Step, "state" | "claimed"> {
+function claim(state: ScheduleState, rules: Rules, view: ReplicaView): Pick<Step, "state" | "claimed"> {
   const { replica, nowMs, lease } = view;
   const start: Start = (slot, attempt, argument = state.argument) => ({
     slot,
@@ -491,21 +556,28 @@ function readySince({ history, resumedAt = 0 }: ScheduleState, { timedAt = 0 }: 
 }
 
 /** The backlog and then the record's own timing, in the order of their slots. */
-function tracksOf(state: ScheduleState, rules: ScheduleRules): readonly Track[] {
+function tracksOf(state: ScheduleState, rules: Rules): readonly Track[] {
   const replaced = (state.backlog ?? []).map((backlog) => ({
     ...{ ...backlog, backlog },
-    ...{ rules: rules.rulesOf(backlog), cursor: backlog.next - 1 },
+    ...{ rules: backlogRules(backlog, rules.rulesOf(backlog)), cursor: backlog.next - 1 },
   }));
   return [...replaced, { ...state, rules, until: Number.POSITIVE_INFINITY, backlog: null }];
 }
 
 function moveCursor(state: ScheduleState, { backlog, rules }: Track, cursor: number): ScheduleState {
-  return backlog === null ? { ...state, cursor } : moveBacklog(state, backlog, rules.slots.next(cursor));
+  return backlog === null
+    ? { ...state, cursor }
+    : moveBacklog(state, backlog, positionAt(rules.slots, cursor));
 }
 
-function moveBacklog(state: ScheduleState, entry: Backlog, next: number | null): ScheduleState {
+function moveBacklog(
+  state: ScheduleState,
+  entry: Backlog,
+  { next, local }: Pick<Position, "next" | "local">,
+): ScheduleState {
   const { backlog: before = [], ...rest } = state;
-  const moved = next === null || next > entry.until ? [] : [{ ...entry, next }];
+  const moved =
+    next === null || next > entry.until ? [] : [{ ...entry, next, ...(local !== undefined && { local }) }];
   const backlog = before.flatMap((each) => (each === entry ? moved : each));
   return backlog.length === 0 ? rest : { ...rest, backlog };
 }
@@ -543,11 +615,11 @@ function isBlocked({ active }: ScheduleState, { overlap }: Pick<ScheduleRules, "
 }
 
 /** The slot that can be claimed next; null if none can. */
-function firstSlot(state: ScheduleState, rules: ScheduleRules): number | null {
+function firstSlot(state: ScheduleState, rules: Rules): number | null {
   return state.isPaused === true || isBlocked(state, rules) ? null : firstOf(state, rules);
 }
 
-function firstOf(state: ScheduleState, { slots }: ScheduleRules): number | null {
+function firstOf(state: ScheduleState, { slots }: Rules): number | null {
   return state.backlog?.[0]?.next ?? slots.next(state.cursor);
 }
 
@@ -566,16 +638,20 @@ export function claimableAt(
   const times = retriesOf(state).map(({ retryAt }) => retryAt);
   if (!isBlocked(state, rules)) {
     if (request?.isClaimed === false) times.push(Math.min(request.slot, nowMs));
-    if (isPaused !== true) times.push(nextSlotOf(state));
+    if (isPaused !== true) times.push(state.backlog?.[0]?.next ?? earliestNext(state));
   }
   return Math.min(...times.filter((time) => time !== null));
 }
 
-function wakeTime(state: ScheduleState, rules: ScheduleRules, nowMs: number): number | null {
+function wakeTime(state: ScheduleState, rules: Rules, nowMs: number, staleAtMs: number): number | null {
   const first = firstSlot(state, rules);
   // A slot that is due and was neither claimed nor skipped is left to another replica.
   const slot = first !== null && first <= nowMs ? rules.slots.next(nowMs) : first;
-  const times = [...retriesOf(state).map(({ retryAt }) => retryAt), slot];
+  const times = [
+    ...retriesOf(state).map(({ retryAt }) => retryAt),
+    slot,
+    Number.isFinite(staleAtMs) ? staleAtMs : null,
+  ];
   const due = times.filter((time) => time !== null);
   return due.length === 0 ? null : Math.min(...due);
 }

@@ -64,7 +64,19 @@ export type Timing = { readonly cron: string; readonly timezone: string };
 
 /** The slots in `[next, until]` of a timing that was replaced after they had become due. */
 export type Backlog = Timing &
-  Pick<ScheduleState, "timedAt" | "argument"> & { readonly next: number; readonly until: number };
+  Pick<ScheduleState, "timedAt" | "argument" | "local"> & { readonly next: number; readonly until: number };
+
+/**
+ * The local times of a cursor and of the next slot by their writer's time zone data, counted as if they were UTC. It repeats the fields
+ * that it describes, because a replica of 0.7.0 changes those and keeps this.
+ */
+export type LocalCursor = {
+  readonly timezone: string;
+  readonly cursor: number;
+  readonly cursorTime: number;
+  readonly next: number | null;
+  readonly nextTime: number | null;
+};
 
 /**
  * Format 1, of declared and of stored schedules. Every change is a compare-and-swap of the whole record. Replicas keep the fields that they do not know, as
@@ -76,6 +88,8 @@ export type ScheduleState = Timing & {
   readonly cursor: number;
   /** The first slot after the cursor, for readers without a cron library. */
   readonly next: number | null;
+  /** Only an expression in a time zone has this. */
+  readonly local?: LocalCursor;
   readonly active: readonly ActiveRun[];
   /** Newest first. */
   readonly history: readonly PastRun[];
@@ -105,7 +119,7 @@ export type ScheduleState = Timing & {
 };
 
 /** How far a record was in a timing. */
-export type Position = Timing & { readonly cursor: number; readonly next: number | null };
+export type Position = Timing & Pick<ScheduleState, "cursor" | "next" | "local">;
 
 /** A paused record has a cursor that no clock reaches, which also stops the replicas that know nothing of pauses. */
 type StoredState = Omit<ScheduleState, "isPaused"> & {
@@ -264,6 +278,7 @@ export function parseState(text: string): ScheduleState | null {
       isTime(state.cursor) &&
       (passed === undefined || (isTiming(passed) && [passed.cursor, passed.until].every(isTime))) &&
       (state.backlog ?? []).every((each) => isTiming(each) && [each.next, each.until].every(isTime)) &&
+      [state, ...(state.backlog ?? [])].every(({ local }) => local === undefined || isLocalCursor(local)) &&
       (state.request === undefined || isTime(state.request.slot));
     return isValid && state.active.every(isRun) && state.history.every(isRun) ? state : null;
   } catch {
@@ -280,6 +295,10 @@ function fromStored(stored: StoredState): ScheduleState {
 
 function isRun(run: ActiveRun | PastRun): boolean {
   return [run.slot, run.attempt, run.startedAt].every(Number.isSafeInteger);
+}
+
+function isLocalCursor({ cursor, cursorTime, nextTime }: LocalCursor): boolean {
+  return [cursor, cursorTime, nextTime ?? 0].every(isTime);
 }
 
 function isTime(time: number): boolean {

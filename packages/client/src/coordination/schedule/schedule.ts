@@ -10,6 +10,7 @@ import type { Job } from "./local-run.ts";
 import { type RescheduleOptions, ScheduleControl } from "./schedule-control.ts";
 import { optionNames, readSettings, readTiming, type ScheduleOptions } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
+import { nextAfter } from "./schedule-rules.ts";
 import { nextSlotOf, toRun } from "./schedule-state.ts";
 import type { ScheduleKeys, ScheduleStatus } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
@@ -53,12 +54,14 @@ export class Schedule implements AsyncDisposable {
   async status(): Promise<ScheduleStatus> {
     const { record } = this;
     const state = record.stateOf(await record.find());
-    const { active, history, cursor, isPaused = false } = state;
+    const { active, history, isPaused = false } = state;
     const running = active
       .filter(({ lease }) => lease !== null)
       .toReversed()
       .map((run) => ({ ...run, status: "running", endedAt: null, detail: "" }) as const);
-    const next = nextSlotOf({ ...state, next: this.declaration.rulesFor(state).slots.next(cursor) });
+    const [declaration = this.declaration] = Declaration.running(this.coordinator, this.name);
+    const own = nextAfter(state, declaration.rulesFor(state), this.coordinator.wallMs());
+    const next = nextSlotOf({ ...state, next: own });
     return {
       next: next === null ? null : new Date(next),
       isPaused,

@@ -14,6 +14,7 @@ import { encodeSmallJson } from "../json-value.ts";
 import { escapeName, unescapeName } from "../key-layout.ts";
 import { Declaration } from "./declaration.ts";
 import { pastDateError } from "./finished-names.ts";
+import { positionAt } from "./local-cursor.ts";
 import { withReschedule } from "./schedule-changes.ts";
 import { recordOf, ScheduleControl } from "./schedule-control.ts";
 import { ScheduleHandler, type StoredJob } from "./schedule-handler.ts";
@@ -139,8 +140,7 @@ export class Schedules {
       const state: ScheduleState = {
         version: 1,
         ...timing,
-        cursor,
-        next: slots.next(cursor),
+        ...positionAt(slots, cursor),
         active: [],
         history: [],
         timedAt: nowMs,

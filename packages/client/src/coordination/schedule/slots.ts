@@ -1,15 +1,16 @@
 /**
  * The times at which a cron expression, an interval or a single date is due. All are milliseconds since 1970.
  *
- * The slots of a text must never change, because replicas of two releases read the same records. `ambiguity.ts` rejects texts instead.
+ * The local times of a text must never change, because replicas of two releases read the same records. `ambiguity.ts` rejects texts
+ * instead. Their moments depend on the process's time zone data, which `local-cursor.ts` allows for.
  */
 
 import { Cron, CronPattern } from "croner";
 import { ClientError } from "../../client-error.ts";
 import { type CronPart, translateCron } from "./cron-dialect.ts";
 import { dateOf } from "./schedule-state.ts";
-import { type Interval, intervalOf, manualText } from "./timing.ts";
-import { changeBetween, offsetFormat, offsetMs } from "./zone-offsets.ts";
+import { type Interval, intervalOf, manualText, usesZone } from "./timing.ts";
+import { changeBetween, localTime, momentOf, offsetFormat, offsetMs } from "./zone-offsets.ts";
 
 const cachedMax = 8;
 /** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
@@ -17,8 +18,17 @@ const syntax = { fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 
 type Calculation = (afterMs: number) => number | null;
 
+/** The slots of a schedule, or those that remain of them. */
+export type SlotSequence = Pick<Slots, "zone" | "next" | "last" | "localTime">;
+
 /** The slots of a schedule. */
 export class Slots {
+  /** The time zone, or null if the slots depend on no time zone data. */
+  readonly zone: string | null;
+  private readonly expression: string;
+  /** The expression's local times, as the slots that it has in UTC. */
+  private localTimes: Slots | null = null;
+  private isHourly: boolean | null = null;
   /** A time zone is expensive, so it is left out of the constructor, which a program may call a thousand times at once. */
   private readonly prepare: () => Calculation;
   private calculate: Calculation | null = null;
@@ -35,6 +45,8 @@ export class Slots {
         cause,
       });
     }
+    this.expression = expression;
+    this.zone = timezone !== "UTC" && usesZone(expression) ? timezone : null;
     const dateMs = dateOf({ cron: expression, timezone });
     const interval = intervalOf(expression);
     if (dateMs !== null) this.prepare = () => (afterMs) => (dateMs > afterMs ? dateMs : null);
@@ -67,6 +79,29 @@ export class Slots {
       else high = middle;
     }
     return found;
+  }
+
+  /** What the zone's clocks show at a moment, counted as if it were UTC. */
+  localTime(atMs: number): number {
+    return this.zone === null ? atMs : localTime(this.zone, atMs);
+  }
+
+  /** The slot of the first local time after a {@link localTime}; null if there is none. */
+  afterLocalTime(time: number): number | null {
+    if (this.zone === null) return this.next(time);
+    this.localTimes ??= new Slots(this.expression, "UTC", time);
+    const nextTime = this.localTimes.next(time);
+    return nextTime === null ? null : this.next(momentOf(this.zone, nextTime) - 1);
+  }
+
+  /** Whether this is an expression in a time zone that names all hours of a day. */
+  get hasEveryHour(): boolean {
+    this.isHourly ??=
+      this.zone !== null &&
+      translateCron(this.expression).every(({ expression }) =>
+        new CronPattern(expression, undefined, syntax).hour.every(Boolean),
+      );
+    return this.isHourly;
   }
 }
 

@@ -2,6 +2,7 @@
  * The offsets of time zones from UTC, by this process's time zone data.
  */
 
+const dayMs = 86_400_000;
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
 /** Throws RangeError if there is no such zone. */
@@ -28,4 +29,19 @@ export function changeBetween(format: Intl.DateTimeFormat, afterMs: number, unti
     else high = middle;
   }
   return high;
+}
+
+/** What the zone's clocks show at a moment, counted as if it were UTC. Throws RangeError if there is no such zone. */
+export function localTime(zone: string, atMs: number): number {
+  return atMs + offsetMs(offsetFormat(zone), atMs);
+}
+
+/** The first moment at which the zone's clocks show a {@link localTime}, or skip it. Throws RangeError if there is no such zone. */
+export function momentOf(zone: string, time: number): number {
+  const format = offsetFormat(zone);
+  const [byEarlier, byLater] = [time - offsetMs(format, time - dayMs), time - offsetMs(format, time + dayMs)];
+  return (
+    [byEarlier, byLater].find((atMs) => localTime(zone, atMs) === time) ??
+    changeBetween(format, byLater, byEarlier)
+  );
 }
