@@ -320,10 +320,11 @@ onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
     for (const schedule of later) await schedule.runNow();
     for (const name of names) await succeeded(rig, admin, name);
     assert.deepEqual([ran, warnings.length], [names.map(() => "new"), names.length]);
-    assert.match(warnings[0] ?? "", /already declared on this client.*stop the earlier schedule first/);
+    assert.match(warnings[0] ?? "", /already declared on this client.*replaces the earlier one/);
     await later[0]?.stop();
-    await admin.schedules.get("reloaded-0").runNow();
-    await rig.until(() => ran.at(-1) === "old");
+    await rig.until(
+      async () => (await admin.count({ prefix: "/quorate/schedule/reloaded-0/candidate/" })) === 0,
+    );
   });
 
   test("a name that is declared again after its stop is not reported", async (rig) => {

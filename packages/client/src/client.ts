@@ -317,7 +317,8 @@ export class Client implements AsyncDisposable {
   /**
    * Runs a task on one replica at a time, until you stop the singleton or close the client. The task is a function that receives a
    * `Hold`. If the task returns, its replica stays the holder. If the task throws, the next replica takes over. The call returns at
-   * once, and the replica keeps trying while there is no quorum.
+   * once, and the replica keeps trying while there is no quorum. A second call with the same name stops the earlier task, with a process
+   * warning, and the new task starts only when that one has ended.
    * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
    */
   singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
@@ -328,6 +329,7 @@ export class Client implements AsyncDisposable {
    * Runs a job on one replica at each slot. The slots come from a cron expression, an interval such as `{ everyMs: 90_000 }`, or a
    * single `Date`; `"@manual"` has none. The job is a function that receives a `JobContext`. The call returns at once, and the replica
    * keeps trying while there is no quorum. To steer a schedule without running it, or to create one at run time, use {@link schedules}.
+   * A second call with the same name stops the earlier schedule on this replica, with a process warning.
    * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
    */
   schedule(name: string, when: ScheduleTime, job: Job, options: ScheduleOptions = {}): Schedule {
@@ -369,6 +371,7 @@ export class Client implements AsyncDisposable {
   /**
    * Loads a state machine from `defineMachine` that all replicas share, and applies their changes until you close it. The first call
    * creates it with the initial state of the newest version. Each call holds its own copy of the state in memory, so call it once for each name.
+   * A second call closes an earlier result only if that lacks its `migrate`.
    * @throws ClientError `invalid`, `no-quorum`, or `machine-stopped` if the store has another machine, or one too old for this code
    */
   machine<State, Commands>(

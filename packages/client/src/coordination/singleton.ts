@@ -15,6 +15,8 @@ import type { HeldPosition, QueuePosition } from "../locks/position.ts";
 import { acquireFirstPosition } from "../locks/queue.ts";
 import { bytesPerCharacter, placeBytes, taskBytes } from "../locks/queue-charge.ts";
 import type { QueueKey } from "../locks/queue-key.ts";
+import { emitWarning } from "../warning.ts";
+import { patienceMs } from "../work/running-work.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
@@ -85,6 +87,14 @@ export class Singleton implements AsyncDisposable {
   private position: QueuePosition | null = null;
   /** This replica's latest key in the queue. */
   private candidate: QueueKey | null = null;
+  /** The later call with this name that has stopped this one. */
+  private replacement: Singleton | null = null;
+  /** Resolves when the tasks that this one replaces have ended; null if there are none. */
+  private replacedTasks: Promise<unknown> | null = null;
+  /** The latest call of the task, which can outlast a stop. */
+  private taskEnded: Promise<unknown> = Promise.resolve();
+  /** Resolves when neither this task nor one that it replaces runs, or ever will. */
+  private readonly ended: Promise<unknown>;
 
   /** Use `client.singleton`. */
   constructor(coordinator: Coordinator, name: string, task: SingletonTask, options: SingletonOptions) {
@@ -114,7 +124,18 @@ export class Singleton implements AsyncDisposable {
       remove();
       budget.add(-bytes);
     };
-    void this.run().finally(leave).finally(this.stopped.resolve);
+    const latest = coordinator.share("singletons", () => new Map<string, Singleton>());
+    const earlier = latest.get(name);
+    const isReplacing = earlier?.stopping.signal.aborted === false;
+    this.replacedTasks = isReplacing ? earlier.ended : (earlier?.replacedTasks ?? null);
+    latest.set(name, this);
+    this.ended = this.run()
+      .finally(leave)
+      .finally(this.stopped.resolve)
+      .then(() => Promise.all([this.replacedTasks, this.taskEnded]))
+      .then(() => latest.get(name) === this && latest.delete(name));
+    // Last, because a listener of the earlier task's signal may declare the name again.
+    if (isReplacing) earlier.replaceBy(this);
   }
 
   /** Whether this replica is the holder now. The value stays correct after a pause of the process. */
@@ -146,6 +167,7 @@ export class Singleton implements AsyncDisposable {
         await pause(clock, retryDelayMs(attempts, random), ended.signal);
       }
     } catch (cause) {
+      if (this.replacement !== null) return await this.replacement.holder(options);
       throw explain(ended.signal.aborted ? ended.signal.reason : cause, this.subject);
     } finally {
       for (const stop of stops) stop();
@@ -157,6 +179,7 @@ export class Singleton implements AsyncDisposable {
    * the call resolves at once. The handover then follows when the task has ended. Never rejects.
    */
   stop(): Promise<void> {
+    this.replacement = null;
     return this.coordinator.shutdown.work.waitUnlessAwaited(this.end(), this);
   }
 
@@ -180,6 +203,27 @@ export class Singleton implements AsyncDisposable {
     return { replica: readReplica(first), fencingToken: first.createRevision };
   }
 
+  private replaceBy(later: Singleton): void {
+    emitWarning(
+      `${this.subject} is already declared on this client; the later task replaces the earlier one`,
+      {
+        code: "QUORATE_DUPLICATE_SINGLETON",
+      },
+    );
+    this.replacement = later;
+    void this.end();
+  }
+
+  /** Waits outside the queue, because the role of a task that exceeds `stopTimeoutMs` passes on while the task runs. */
+  private async awaitReplaced(tasks: Promise<unknown>, signal: AbortSignal): Promise<void> {
+    const over = Promise.race([tasks.then(() => (this.replacedTasks = null)), aborted(signal)]);
+    if ((await this.coordinator.shutdown.settlesWithin(over, patienceMs)) || signal.aborted) return;
+    const problem = `${this.subject} cannot start its new task, because the earlier task on this client still runs`;
+    const remedy = "make the task stop when its signal is aborted, and restart the process";
+    this.report(new ClientError("busy", problem, { remedy }));
+    await over;
+  }
+
   private end(): Promise<void> {
     this.stopping.abort();
     return this.stopped.promise;
@@ -188,6 +232,7 @@ export class Singleton implements AsyncDisposable {
   private async run(): Promise<void> {
     const { clock, random, caller } = this.coordinator;
     const signal = AbortSignal.any([this.stopping.signal, caller.lifetime]);
+    if (this.replacedTasks !== null) await this.awaitReplaced(this.replacedTasks, signal);
     let taskFailures = 0;
     while (!signal.aborted) {
       const position = await this.acquire(signal);
@@ -240,6 +285,7 @@ export class Singleton implements AsyncDisposable {
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));
       this.report(error);
     });
+    this.taskEnded = finished;
     await aborted(hold.signal);
     this.position = null;
     forget();

@@ -20,7 +20,7 @@ export class MachineCode {
     this.newest = definition;
     [this.oldest] = versionsOf(definition);
     this.identity = identityOf(definition);
-    this.migratesTo = versionsOf(definition).findLast(migrates)?.version ?? 0;
+    this.migratesTo = migratesToOf(definition);
     this.initial = copyValue("initial", "initial" in this.oldest.origin ? this.oldest.origin.initial : {});
   }
 
@@ -62,6 +62,11 @@ export class MachineCode {
       ({ path: [first = ""] }) => !Object.hasOwn(this.initial, first) || mayHaveField(identity, first),
     );
   }
+}
+
+/** See {@link MachineCode.migratesTo}. */
+export function migratesToOf(definition: MachineVersion): number {
+  return versionsOf(definition).findLast(migrates)?.version ?? 0;
 }
 
 function migrates({ origin }: MachineVersion): boolean {

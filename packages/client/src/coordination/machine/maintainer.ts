@@ -26,6 +26,7 @@ type Task = () => Promise<boolean>;
 export class Maintainer {
   private readonly deps: ActivationDeps;
   private readonly activation: Activation;
+  private readonly onRequest: (signal: AbortSignal) => Promise<void>;
   /** The writes of the head take turns, because each would delete the other's chunks. */
   private last: Promise<unknown> = Promise.resolve();
   /** The state whose head has this code's version, or has had it. Code that disagrees must not make two replicas write for ever. */
@@ -35,8 +36,10 @@ export class Maintainer {
   private mayConvert = true;
   private hasReportedReplay = false;
 
-  constructor(deps: ActivationDeps) {
+  /** `onRequest` carries out an operator's request for an activation. */
+  constructor(deps: ActivationDeps, onRequest: (signal: AbortSignal) => Promise<void>) {
     this.deps = deps;
+    this.onRequest = onRequest;
     this.activation = new Activation(deps);
   }
 
@@ -209,7 +212,7 @@ export class Maintainer {
       .then(() => withdrawn.abort(new Error("the request was withdrawn")));
     let response: ReturnType<typeof op.put | typeof op.delete> = op.delete(key);
     try {
-      await this.activate(withdrawn.signal);
+      await this.onRequest(withdrawn.signal);
     } catch (cause) {
       const request: ActivationRequest = {
         version: context.code.newest.version,

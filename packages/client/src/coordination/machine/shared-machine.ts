@@ -12,7 +12,7 @@ import {
   messageOf,
   runQuery,
 } from "@quorate/machine";
-import type { CommandInput, CommandResult, Machine } from "@quorate/machine/define";
+import type { CommandInput, CommandResult, Machine, MachineVersion } from "@quorate/machine/define";
 import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, type Rules, rule } from "../../arguments.ts";
 import { withinText } from "../../calls/call-failure.ts";
@@ -23,6 +23,7 @@ import { explain } from "../errors.ts";
 import { HeadWriter } from "./head-writer.ts";
 import type { AppliedEntry, LocalState } from "./local-state.ts";
 import { LogFollower } from "./log-follower.ts";
+import { migratesToOf } from "./machine-code.ts";
 import { MachineContext } from "./machine-context.ts";
 import { inactiveError, outcomeError } from "./machine-errors.ts";
 import { stopCauseOf } from "./machine-keys.ts";
@@ -85,6 +86,8 @@ export type MachineChange<Commands> =
       readonly nowMs: number;
     };
 
+type OpenCopy = SharedMachine<unknown, unknown>;
+
 const commandBytesMax = 1024 * 1024;
 const callRules: Rules<MachineCallOptions> = { timeoutMs: rule.number, signal: rule.signal };
 const proposeRules: Rules<MachineProposeOptions> = { ...callRules, id: true };
@@ -109,6 +112,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   /** The message of the latest misfit that was reported; null until the machine is open. */
   private reported: string | null = null;
   private closed: Promise<void> | null = null;
+  /** The version of the later copy that has closed this one, or 0. */
+  private replacedBy = 0;
 
   /** Use `client.machine`. */
   static async open<State, Commands>(
@@ -120,6 +125,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     checkOptions("machine", options, { onError: true });
     checkErrorListener(options.onError);
     asInvalid(() => new MachineRunner(definition));
+    const closing = SharedMachine.closeOutdated(coordinator, name, definition);
+    if (closing.length > 0) await Promise.all(closing);
     const machine = new SharedMachine<State, Commands>(coordinator, name, definition, options);
     const { context } = machine;
     try {
@@ -131,10 +138,25 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
         throw explain(error, context.subject);
       }
     }
+    machine.register();
     machine.reported = "";
     machine.reportMisfit();
     onAbort(context.serving, () => context.lifetime.aborted || context.report(context.serving.reason));
     return machine;
+  }
+
+  /** The application may still use its earlier copies, so only those are closed that would prevent the migration of this definition. */
+  private static closeOutdated(
+    coordinator: Coordinator,
+    name: string,
+    definition: MachineVersion,
+  ): Promise<void>[] {
+    return (openCopies(coordinator).get(name) ?? [])
+      .filter(({ context }) => context.code.migratesTo < migratesToOf(definition))
+      .map((copy) => {
+        copy.replacedBy = definition.version;
+        return copy.close();
+      });
   }
 
   private constructor(
@@ -159,7 +181,9 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     this.follower = follower;
     this.replicas = replicas;
     this.proposer = proposer;
-    this.maintainer = new Maintainer({ context, follower, replicas, proposer, headWriter });
+    this.maintainer = new Maintainer({ context, follower, replicas, proposer, headWriter }, (signal) =>
+      this.activateLatest(signal),
+    );
     void replicas.ended.then(remove);
   }
 
@@ -242,7 +266,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     const ended = new AbortController();
     try {
       const timeoutMs = options.timeoutMs ?? Number.POSITIVE_INFINITY;
-      await this.limit(this.maintainer.activate(ended.signal), "no activation", { ...options, timeoutMs });
+      await this.limit(this.activateLatest(ended.signal), "no activation", { ...options, timeoutMs });
     } finally {
       ended.abort();
     }
@@ -313,6 +337,36 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     // Newer code that has dropped the active version halts its deploy.
     if (misfit !== null && head.version < context.code.oldest.version) throw misfit;
     await this.maintainer.start();
+  }
+
+  private register(): void {
+    const { context, name } = this;
+    const copies = openCopies(context.coordinator);
+    const earlier = copies.get(name) ?? [];
+    copies.set(name, [...earlier, this as OpenCopy]);
+    onAbort(context.lifetime, () => {
+      const others = copies.get(name)?.filter((copy) => copy.context !== context) ?? [];
+      if (others.length > 0) copies.set(name, others);
+      else copies.delete(name);
+    });
+    // The oldest copy warns, so that a program that opens the machine again and again gets one warning.
+    earlier
+      .find(({ closed }) => closed === null)
+      ?.context.warn(
+        "duplicate",
+        `${context.subject} is already open on this client; each earlier result keeps its code, its listeners and a copy of the state until you close it`,
+      );
+  }
+
+  /** An operator's request reaches the oldest copy, whose `migrate` may have been edited since. */
+  private async activateLatest(signal: AbortSignal): Promise<void> {
+    const { version } = this.context.code.newest;
+    const latest = openCopies(this.context.coordinator)
+      .get(this.name)
+      ?.findLast(({ context, closed }) => closed === null && context.code.newest.version === version);
+    if (latest === undefined || latest.context === this.context) return this.maintainer.activate(signal);
+    await latest.maintainer.activate(signal);
+    await this.follower.sync();
   }
 
   private async send(name: string, input: unknown, options: MachineProposeOptions): Promise<unknown> {
@@ -420,8 +474,21 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   }
 
   private closedError(): ClientError {
-    return new ClientError("closed", `${this.context.subject} is closed`);
+    const problem = `${this.context.subject} is closed`;
+    if (this.replacedBy === 0) return new ClientError("closed", problem);
+    return new ClientError(
+      "closed",
+      `${problem}, because it was opened again with version ${this.replacedBy}`,
+      {
+        remedy: "use the result of the later call",
+      },
+    );
   }
+}
+
+/** A client's open machines by name, oldest first. A name has several after a hot reload. */
+function openCopies(coordinator: Coordinator): Map<string, readonly OpenCopy[]> {
+  return coordinator.share("machines", () => new Map<string, readonly OpenCopy[]>());
 }
 
 function isOlderCode(error: unknown, { head, code }: MachineContext): boolean {

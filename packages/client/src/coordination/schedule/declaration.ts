@@ -2,14 +2,15 @@
  * One call of `client.schedule`: which timing it follows, and when it ends.
  *
  * A removal stops the declarations that were made before it, and a later one creates the schedule again. The order is that of the
- * store's revisions, which is why a declaration starts with a linearizable read.
+ * store's revisions, which is why a declaration starts with a linearizable read. A later declaration of the name on the same
+ * client stops the earlier one, as a module that is loaded again expects.
  */
 
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
 import { emitWarning } from "../../warning.ts";
-import type { Coordinator } from "../coordinator.ts";
 import type { WorkOwner } from "../../work/running-work.ts";
+import type { Coordinator } from "../coordinator.ts";
 import { FinishedNames, type NameHistory, pastDateError } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";
@@ -52,6 +53,7 @@ export class Declaration implements ScheduleSource {
   readonly rules: ScheduleRules;
   history: NameHistory | null = null;
   private isRemoved = false;
+  private isReplaced = false;
   private readonly deps: DeclarationDeps;
   private readonly hub: ScheduleHub;
   private readonly subject: string;
@@ -103,17 +105,14 @@ export class Declaration implements ScheduleSource {
       job: (context) => job(context),
     });
     this.withdrawn = this.runner.stopped.then(() => listing.withdraw()).then(remove);
-    if (Declaration.running(coordinator, name).length > 0)
-      emitWarning(
-        `${subject} is already declared on this client, and each slot runs only one of the jobs: the latest, if they have the same times; stop the earlier schedule first, or use another name`,
-        { code: "QUORATE_DUPLICATE_SCHEDULE" },
-      );
+    for (const earlier of Declaration.running(coordinator, name)) earlier.replace();
     const declarations = declarationsOf(coordinator);
     declarations.set(name, [...(declarations.get(name) ?? []), this]);
     onAbort(this.runner.closed, () => {
       const others = declarations.get(name)?.filter((other) => other !== this) ?? [];
       if (others.length > 0) declarations.set(name, others);
       else declarations.delete(name);
+      if (this.isReplaced) for (const other of others) other.runner.wake();
       coordinator.budget.add(-declarationBytes);
       this.noteHealth(false);
     });
@@ -249,14 +248,25 @@ export class Declaration implements ScheduleSource {
     return false;
   }
 
-  /** Of several declarations with the same times, only the latest runs, as a module that is loaded again expects. */
+  /** The record does not show a replaced job that has lost its claim and still runs. */
   mayClaim(): boolean {
-    const running = Declaration.running(this.deps.coordinator, this.deps.name);
-    return running.findLast(({ rules }) => isSameTiming(rules, this.rules)) === this;
+    const declarations = declarationsOf(this.deps.coordinator).get(this.deps.name) ?? [];
+    return this.rules.overlap === "allow" || !declarations.some(({ isReplaced }) => isReplaced);
   }
 
   updateListing(isListed: boolean): Promise<void> | null {
     return isListed === this.runner.isStopping ? this.setListed(!isListed) : null;
+  }
+
+  private replace(): void {
+    emitWarning(
+      `${this.subject} is already declared on this client; the later job replaces the earlier one`,
+      {
+        code: "QUORATE_DUPLICATE_SCHEDULE",
+      },
+    );
+    this.isReplaced = true;
+    void this.stop();
   }
 
   /** Puts or deletes this replica's candidate key, and waits until the mirror shows that. */
