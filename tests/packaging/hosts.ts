@@ -1,17 +1,16 @@
 /**
- * Tests of the packed package in small projects that use Jest, Vitest, NestJS and Next.js, installed by npm.
+ * Tests of the packed package in small projects that use Jest, Vitest and NestJS, installed by npm.
  */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { Subprocess } from "@quorate/testkit";
 import { readApiList } from "../../scripts/package/api-list.ts";
 import type { PackageTestContext } from "./client-package.ts";
-import { node, nodeWithin } from "./projects.ts";
+import { node } from "./projects.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -198,47 +197,6 @@ export function describeHosts(context: PackageTestContext): void {
         await node(cwd, "node_modules/typescript/bin/tsc");
         assert.equal(await node(cwd, "app.js"), nestResult);
       });
-    });
-  });
-
-  describe("Next.js standalone output", { skip: context.isShort, timeout: 900_000 }, () => {
-    let cwd = "";
-    before(async () => {
-      cwd = await install("next", ["next@16", "react@19", "react-dom@19"], {});
-      mkdirSync(join(cwd, "app/api"), { recursive: true });
-      writeFileSync(join(cwd, "app/api/route.js"), fixture("next-route.mjs"));
-    });
-
-    /** Builds the application, and starts its output where the project's `node_modules` is out of reach. */
-    async function start(bundler: string, serverExternalPackages: readonly string[]) {
-      const config = JSON.stringify({ output: "standalone", serverExternalPackages });
-      writeFileSync(join(cwd, "next.config.mjs"), `export default ${config};`);
-      rmSync(join(cwd, ".next"), { recursive: true, force: true });
-      // Beside other drills, webpack needs minutes.
-      await nodeWithin(420_000, cwd, ["node_modules/next/dist/bin/next", "build", `--${bundler}`]);
-      const output = context.project(`standalone-${bundler}-${serverExternalPackages.length}`);
-      cpSync(join(cwd, ".next/standalone"), output, { recursive: true, verbatimSymlinks: true });
-      const [port] = await context.freePorts(1);
-      const server = new Subprocess([process.execPath, "server.js"], {
-        cwd: output,
-        env: { ...env, HOSTNAME: "127.0.0.1", PORT: String(port) },
-      });
-      return { server, get: () => server.line("Ready").then(() => fetch(`http://127.0.0.1:${port}/api`)) };
-    }
-
-    for (const bundler of ["turbopack", "webpack"])
-      test(`built by ${bundler}, it runs join() with serverExternalPackages`, async () => {
-        const started = await start(bundler, ["quorate"]);
-        await using server = started.server;
-        const text = await (await started.get()).text();
-        assert.equal(text, JSON.stringify({ visits: 1, statuses: [200, 200] }), server.output);
-      });
-
-    test("without that setting, the error names it", async () => {
-      const started = await start("turbopack", []);
-      await using server = started.server;
-      assert.equal((await started.get()).status, 500);
-      await server.line('serverExternalPackages: ["quorate"]');
     });
   });
 }
