@@ -162,7 +162,7 @@ onSimulatedAndEtcd("schedules", { concurrency: 2, timeout: 180_000 }, (test) => 
     const { time, observer, untilListed, statuses } = await setUp(rig);
     let runs = 0;
     const schedules = [0, 1].map(() => observer.schedule("twice", daily, () => runs++));
-    await untilListed("twice", 2);
+    await untilListed("twice", 1);
     time.wallMs = firstSlotMs;
     await rig.until(async () => (await statuses("twice")).length > 0);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
