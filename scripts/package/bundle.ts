@@ -165,6 +165,8 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     format: "esm",
     platform: "node",
     target,
+    // The file tracer of Next.js with webpack cannot parse `using`, and would leave out what such a file imports.
+    supported: { using: false },
     external: [...external, tracedFiles],
     define: { packageVersion: JSON.stringify(version) },
     // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
