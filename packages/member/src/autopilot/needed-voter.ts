@@ -2,7 +2,7 @@
  * Whether the majority needs a voter that stops, because another voter is being replaced. See "Departures" in the README.
  */
 
-import { isLoopback } from "@quorate/foundation/loopback";
+import { isLoopbackAddress } from "@quorate/foundation/loopback";
 import { majoritySize, type NodeId } from "@quorate/raft";
 import { addressKey } from "../loop/address-book.ts";
 import type { MemberInfo, Roster } from "../replica/roster.ts";
@@ -24,8 +24,7 @@ export function awaitedVoters(
   const remaining = others.filter(
     (one) => isRunning(one.id) && (stays(one) || departurePosition(roster, one.id) > ownPosition),
   );
-  if (remaining.length >= majoritySize(voters.length) || !remaining.some(stays) || shareLoopbackHost(voters))
-    return [];
+  if (remaining.length >= majoritySize(voters.length) || !remaining.some(stays)) return [];
   return others.filter((one) => !remaining.includes(one) && one.placement?.departure === "restart");
 }
 
@@ -38,10 +37,14 @@ function departurePosition(roster: Roster, id: NodeId): number {
     );
 }
 
-/** Such voters are a test or a demonstration, which is often stopped one by one, and which no platform deploys. */
-function shareLoopbackHost(voters: readonly MemberInfo[]): boolean {
-  const hosts = new Set(
-    voters.flatMap(({ addresses }) => addresses.map((one) => addressKey(one)?.split(" ")[0] ?? "")),
+/**
+ * Whether the members share one address, and the names to join are on loopback. Such a cluster is a test or a demonstration, which is often
+ * stopped one by one, and which no platform deploys.
+ */
+export function isLocalCluster(roster: Roster, names: readonly string[]): boolean {
+  const addresses = roster.list().flatMap((member) => member.addresses);
+  return (
+    new Set(addresses.map((one) => addressKey(one)?.split(" ")[0])).size === 1 &&
+    names.every(isLoopbackAddress)
   );
-  return hosts.size === 1 && hosts.values().every(isLoopback);
 }

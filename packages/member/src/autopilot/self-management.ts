@@ -62,7 +62,7 @@ export class SelfManagement implements Management {
       guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     if (forming === null) return;
     const { self, discovery, timing, expect } = forming;
-    this.handover = new Handover(deps, self, forming.replica);
+    this.handover = new Handover(deps, self, forming.names, forming.replica);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
       autopilot: new Autopilot({
