@@ -301,7 +301,7 @@ export class Deployment {
     const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
     ended.abort();
     if (outcome === undefined && graceMs >= 30_000)
-      round.fail("XO5", `close() of ${pod.name} has not ended after ${graceMs / 1000} s`);
+      round.fail("XD6", `close() of ${pod.name} has not ended after ${graceMs / 1000} s`);
     if (typeof outcome === "string" && this.serving.length > 0 && beganMs > this.work.faultUntilMs)
       round.fail("XO2", outcome);
     return outcome !== undefined;

@@ -166,12 +166,12 @@ export const orchestratorOperator: Workload = {
     XO2: "a closing replica completes its handover",
     XO3: "the members and the voters follow the replicas",
     XO4: "one replica runs the singleton, and its fencing token rises, also after all have stopped",
-    XO5: "close() ends within the grace period",
     XD1: "once the platform has run enough healthy replicas for a minute, the application works",
     XD2: "no two clusters serve at once: a write gets a higher revision than all that were acknowledged before it",
     XD3: "no slot of an at-most-once schedule runs twice",
     XD4: "a DNS outage alone stops nothing",
     XD5: "a restart in place frees the holds of the process that has ended, and none of a process that runs",
+    XD6: "close() ends within the grace period",
   },
   async run(round) {
     const { random } = round;
