@@ -94,6 +94,7 @@ for (const mode of ["ap", "cp"])
         const change = SetMaintenanceRequest.create({ id: "web-80", on });
         assert.ok((await earlier.rpc(registryService.methods.setMaintenance, change)).known);
       }
+      await earlier.close();
       old.signal("SIGTERM");
       await old.ended;
       await start(2, program);
