@@ -110,7 +110,10 @@ class Renderer {
     if (isOptional && stated === undefined)
       this.problems.push(`${owner}.${name} states no default. End its docstring with "Default: …".`);
     const written = signature.slice(signature.indexOf(":") + 2).replace(/ \| undefined$/, "");
-    const type = written.replace(/^\((\(.* => .*)\)$/, "$1");
+    // A union that spans lines has a leading bar, and its fields have rows of their own for their docstrings.
+    const type = written
+      .replace(/^\((\(.* => .*)\)$/, "$1")
+      .replaceAll(/^\| |\/\*\*[^*]*\*\/ |;(?= \})/g, "");
     const initial = isOptional ? (stated ?? "").replace(/\.$/, "") : "**required**";
     const fields = opaqueOptions.has(name) ? [] : this.fieldsOf(option);
     return [

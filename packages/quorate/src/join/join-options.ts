@@ -40,7 +40,14 @@ export type JoinOptions = {
    * stay in your code. Write a fixed time, with `Z` or an offset; one that is more than two days ahead at the call means `"manual"`.
    * Temporary replicas, and a `dataDir` without `peers`, always found their own. Default: `"manual"`.
    */
-  readonly bootstrap?: "manual" | "auto" | { readonly until: string } | undefined;
+  readonly bootstrap?:
+    | "manual"
+    | "auto"
+    | {
+        /** The time until which empty replicas found a cluster by themselves, as ISO text with `Z` or an offset. */
+        readonly until: string;
+      }
+    | undefined;
   /**
    * The directory for this replica's data, with which it stays a member across restarts. Processes that name the same directory
    * share one member. A replica with `peers` needs this option, `archive` or `temporary`. Default: a temporary directory.
