@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VirtualScenario, withoutFeatures } from "@quorate/testkit/fixtures/virtual-scenario";
 import type { ServerMachine } from "@quorate/testkit/testbed";
+import { infrastructureOf } from "@quorate/testkit/testbed";
 import { Round, RoundState } from "../src/run/round.ts";
 import { whileFilled } from "../src/workloads/volumes/other-program.ts";
 import { isNoSpace, VolumeUser } from "../src/workloads/volumes/volume-user.ts";
@@ -151,4 +152,24 @@ test("full volumes: a full member that has missed the deletion of its keys accep
 
 test("small volumes: with compaction on quota, rewrites of four times the volume all succeed", options, () =>
   simulate(({ user }) => user.rewrite(8192, 4 * volumeBytes, 3), ["auto-compaction-on-quota"]),
+);
+
+test(
+  "full volumes: a deletion is compacted for a full member if another lacks room for its snapshot",
+  options,
+  () =>
+    simulate(
+      async ({ round, user, leader, followers: [absent = assert.fail(), full = assert.fail()] }) => {
+        const infrastructure = infrastructureOf(round.testbed);
+        infrastructure.resizeVolume(leader, 2 * volumeBytes);
+        await absent.stop("kill");
+        await user.fill(8192, volumeBytes, 1);
+        infrastructure.resizeVolume(absent, volumeBytes / 2);
+        absent.start();
+        await round.sleep(5000);
+        await user.deleteFill(leader);
+        await user.expectWrites("XF5", [full]);
+      },
+      ["auto-compaction-on-quota"],
+    ),
 );

@@ -152,6 +152,7 @@ export class Engine implements LoopContext {
       waitsForRoom: (peer) =>
         this.diskSpace.levels.of(peer) === "full" && this.progress.stalled().includes(peer),
       stateVolume: () => this.diskSpace.state,
+      noteRoom: (hasRoom) => this.diskSpace.noteSnapshot(hasRoom),
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
       onDamagedEntry: (index) => (this.damagedEntry = index),

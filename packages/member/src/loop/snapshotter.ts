@@ -50,6 +50,8 @@ type Kind = "full" | "light" | "last-resort";
 export type SnapshotterDeps = Followers & {
   /** The database of a durable machine, if its volume is known. */
   stateVolume(): StateVolume | null;
+  /** Whether the leader's snapshot has found room. */
+  noteRoom(hasRoom: boolean): void;
   /** Resolves when the machine's disk has nothing to do. */
   stateQuiet(): Promise<void>;
   /** The leader's snapshot at `index` took the place of log and state. */
@@ -243,7 +245,12 @@ export class Snapshotter {
         await loop.log.shrink().catch((error: unknown) => loop.fail("the log could not be written", error));
       await this.trim(true, offer.snapshot.metadata);
     };
-    return receiveSnapshot({ log: loop.log, state: this.around.stateVolume(), dropLog }, offer);
+    const receiving = receiveSnapshot({ log: loop.log, state: this.around.stateVolume(), dropLog }, offer);
+    receiving.then(
+      () => this.around.noteRoom(true),
+      (error: unknown) => this.around.noteRoom(!isCausedBy(error, "full")),
+    );
+    return receiving;
   }
 
   /**

@@ -52,6 +52,8 @@ export class DiskSpace {
   private readonly loop: LoopContext;
   private readonly conditions: Conditions;
   private repeatAtMs = 0;
+  /** The applied index at which a snapshot has found no room. */
+  private stuckIndex: number | null = null;
   private shrinking: Promise<boolean> | null = null;
   private readonly endWaiting: (() => void)[] = [];
 
@@ -120,8 +122,19 @@ export class DiskSpace {
     this.repeatAtMs = nowMs + repeatMs;
     for (const [peer, { atMs }] of levels.reports)
       if (nowMs - atMs > reportValidMs) levels.reports.delete(peer);
-    if (levels.own !== "enough") this.report();
+    if (this.reportedLevel !== "enough") this.report();
     if (levels.own === "full") this.handOver();
+  }
+
+  /** Notes whether the leader's snapshot has found room. */
+  noteSnapshot(hasRoom: boolean): void {
+    this.stuckIndex = hasRoom ? null : this.loop.replica.applied;
+  }
+
+  /** A member without room for the snapshot that it needs helps no majority, so its peers must make all the room that they can. */
+  private get reportedLevel(): SpaceLevel {
+    const { own } = this.levels;
+    return own === "enough" && this.stuckIndex === this.loop.replica.applied ? "short" : own;
   }
 
   /** The steps of {@link shrink} that need no further entry. Never rejects. */
@@ -186,7 +199,7 @@ export class DiskSpace {
   /** A lost report is repeated, and an outdated one expires. */
   private report(): void {
     const { transport, isRunning } = this.loop;
-    const bytes = Uint8Array.of(levelsOnWire.indexOf(this.levels.own));
+    const bytes = Uint8Array.of(levelsOnWire.indexOf(this.reportedLevel));
     for (const peer of isRunning ? transport.peers() : [])
       transport.request(peer, requestKind.room, bytes).catch(() => undefined);
   }
