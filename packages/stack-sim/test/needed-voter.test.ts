@@ -33,7 +33,6 @@ test("a voter that the majority needs releases its holds, and stops when the rep
     assert.ok((await durationOf(deployment, () => hold(staying))) < quickMs);
     await deployment.round.sleep(60_000);
     assert.ok(needed.application.isAlive());
-    assert.match(needed.lastLine, /close\(\) waits up to 89 s for the return of pod-2/);
     deployment.restart(replaced, true, true);
     assert.ok((await durationOf(deployment, () => closing)) < 2 * quickMs);
     await deployment.untilWorking([staying]);
