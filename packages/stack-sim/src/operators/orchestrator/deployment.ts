@@ -218,6 +218,10 @@ export class Deployment {
   /** Like {@link terminate}, and resolves when a new pod with that volume is ready. Its process begins after `startMs`. */
   async replace(pod: Pod, startMs: number): Promise<void> {
     await this.terminate(pod);
+    // A write outlasts a short loss of the majority.
+    const running = this.pods.filter(({ application }) => application.isAlive());
+    if (2 * running.length <= this.expect)
+      this.round.fail("XO2", `${pod.name} has stopped although the majority needs it`);
     await this.round.sleep(startMs);
     await this.untilReady([this.restart(pod, true, true)]);
   }
