@@ -3,6 +3,7 @@
  */
 
 import { describeMiswrittenOption, isCausedBy } from "@quorate/foundation";
+import { isLoopbackAddress } from "@quorate/foundation/loopback";
 import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { StateMachine } from "@quorate/machine";
@@ -389,7 +390,8 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
       return forming.replica === undefined ? forming.placement : { ...forming.placement, ...discovery.marks };
     },
   };
-  return { ...seams, forming: { ...forming, discovery, self, record: directory.joinRecord } };
+  const joinsLoopback = forming.names.every(isLoopbackAddress);
+  return { ...seams, forming: { ...forming, discovery, self, joinsLoopback, record: directory.joinRecord } };
 }
 
 /** Segments are allocated ahead, and a replica's directory is often small, or in memory. */

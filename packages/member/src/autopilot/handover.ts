@@ -14,7 +14,7 @@ import type { ReplicaRole } from "../discovery/settings.ts";
 import { type Drain, requestKind } from "../peer-requests.ts";
 import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
 import type { HandoverVerdict } from "./decide.ts";
-import { awaitedVoters, isLocalCluster } from "./needed-voter.ts";
+import { awaitedVoters, sharesAddress } from "./needed-voter.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
@@ -39,7 +39,7 @@ export class Handover {
   private readonly deps: ManagementDeps;
   private readonly self: Candidate;
   private readonly role: ReplicaRole | undefined;
-  private readonly names: readonly string[];
+  private readonly joinsLoopback: boolean;
   private departure: Departure | null = null;
   private beganAtMs = 0;
   /** Null unless the process is exiting. */
@@ -62,8 +62,8 @@ export class Handover {
   /** The latest response of each other member to the request `drain`. */
   private readonly drains = new Map<NodeId, Drain>();
 
-  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[], role?: ReplicaRole) {
-    this.names = names;
+  constructor(deps: ManagementDeps, self: Candidate, joinsLoopback: boolean, role?: ReplicaRole) {
+    this.joinsLoopback = joinsLoopback;
     this.role = role;
     this.deps = deps;
     this.self = self;
@@ -287,7 +287,7 @@ export class Handover {
     const { id, node, replica, conditions } = this.deps.engine;
     const keepsVote = this.departure === "restart" && this.isVoter && !conditions.isIsolated;
     if (this.role?.isClosing?.() !== true || !keepsVote || !this.hasMajority()) return "";
-    if (isLocalCluster(replica.roster, this.names)) return "";
+    if (this.joinsLoopback && sharesAddress(replica.roster)) return "";
     return awaitedVoters(replica.roster, node.config.voters, id, (other) => this.isRunning(other))
       .map(({ id: other, name }) => name || `member ${other.toString(16)}`)
       .join(", ");

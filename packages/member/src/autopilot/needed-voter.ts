@@ -2,7 +2,6 @@
  * Whether the majority needs a voter that stops, because another voter is being replaced. See "Departures" in the README.
  */
 
-import { isLoopbackAddress } from "@quorate/foundation/loopback";
 import { majoritySize, type NodeId } from "@quorate/raft";
 import { addressKey } from "../loop/address-book.ts";
 import type { MemberInfo, Roster } from "../replica/roster.ts";
@@ -38,13 +37,10 @@ function departurePosition(roster: Roster, id: NodeId): number {
 }
 
 /**
- * Whether the members share one address, and the names to join are on loopback. Such a cluster is a test or a demonstration, which is often
- * stopped one by one, and which no platform deploys.
+ * Whether the members share one address. If the names to join are on loopback too, the cluster is a test or a demonstration, which is
+ * often stopped one by one, and which no platform deploys.
  */
-export function isLocalCluster(roster: Roster, names: readonly string[]): boolean {
+export function sharesAddress(roster: Roster): boolean {
   const addresses = roster.list().flatMap((member) => member.addresses);
-  return (
-    new Set(addresses.map((one) => addressKey(one)?.split(" ")[0])).size === 1 &&
-    names.every(isLoopbackAddress)
-  );
+  return new Set(addresses.map((one) => addressKey(one)?.split(" ")[0])).size === 1;
 }

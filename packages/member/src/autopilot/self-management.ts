@@ -19,7 +19,12 @@ import { Autopilot } from "./autopilot.ts";
 import { Handover } from "./handover.ts";
 
 /** What a member that found its cluster by name keeps using. */
-export type SelfForming = Forming & { readonly self: Candidate; readonly discovery: Discovery };
+export type SelfForming = Forming & {
+  readonly self: Candidate;
+  readonly discovery: Discovery;
+  /** Whether all names to join are on loopback. */
+  readonly joinsLoopback?: boolean;
+};
 
 /** How long a node waits for the leader to register it. */
 const leaderTimeoutMs = 2500;
@@ -62,7 +67,7 @@ export class SelfManagement implements Management {
       guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     if (forming === null) return;
     const { self, discovery, timing, expect } = forming;
-    this.handover = new Handover(deps, self, forming.names, forming.replica);
+    this.handover = new Handover(deps, self, forming.joinsLoopback === true, forming.replica);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
       autopilot: new Autopilot({
