@@ -161,7 +161,7 @@ test(
   async (context) => {
     const cluster = await ownMembers(context, ["a"]);
     mkdirSync(cluster.dirOf("a"));
-    execFileSync("tar", ["-xzf", `${import.meta.dirname}/disk-machine-2.tgz`, "-C", cluster.dirOf("a")]);
+    execFileSync("tar", ["-xzf", `${import.meta.dirname}/disk-machine-2.tar.gz`, "-C", cluster.dirOf("a")]);
     const machine = listMachine({
       apply: ({ items }, item) => items.push(item),
       digest: ({ items }) => items.join(),
