@@ -257,7 +257,7 @@ suite("one replica", () => {
       [{ peers: "127.0.0.1:1", temporary: false }, /give dataDir or archive .* or temporary: true/],
       [{ dataDir, temporary: true }, /dataDir keeps the data, and temporary gives them up/],
       [{ temporary: "false" as never }, /temporary must be true or false/],
-      [{ dataDir, bootstrap: true as never }, /bootstrap must be "manual" or "auto"/],
+      [{ dataDir, bootstrap: true as never }, /bootstrap must be "manual", "auto" or \{ until \}/],
       [{ peers: "", dataDir }, /peers must be HOST/],
       [{ peers: "http://127.0.0.1:1", dataDir }, /without a scheme/],
       [{ peers: "127.0.0.1:1", dataDir, host: "0.0.0.0" }, /secret is missing/],
