@@ -142,7 +142,13 @@ async function restoreOnTrial(
       });
       return home.spec.open(directory);
     },
-    close: (state) => Promise.try(() => home.spec.close(state)).finally(closed.resolve),
+    async close(state) {
+      try {
+        await home.spec.close(state);
+      } finally {
+        closed.resolve();
+      }
+    },
   };
   try {
     await home.disk.createDirectory(trialDir, 0o700);
