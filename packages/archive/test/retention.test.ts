@@ -69,7 +69,8 @@ scenario("retention: copies of the registry expire although no key changes", asy
   assert.ok(copies.length < 20, `${copies.length} copies`);
   machine.kill();
   const second = site.add("b");
-  await second.restore({ to: new Date(site.host.wallNow() - retentionMs + 250) });
+  const atMs = Math.floor(site.host.wallNow() - retentionMs + 250);
+  await second.restore({ to: Temporal.Instant.fromEpochMilliseconds(atMs) });
   await second.start();
   const [{ port } = assert.fail()] = second.running.registry.directory.instances("default", "db");
   assert.ok(port === 52 || port === 53, `port ${port}`);

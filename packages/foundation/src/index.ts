@@ -34,6 +34,7 @@ export { OverloadError } from "./overload-error.ts";
 export { platformCauseOf } from "./platform-cause.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
+export { momentMsOf, temporalClassOf } from "./temporal.ts";
 export { errorMessage, errorStack, isCausedBy, isError, toError } from "./thrown.ts";
 export { type Rate, TokenBucket } from "./token-bucket.ts";
 export { describeVolume, lowVolumeBytes, otherFiles, type VolumeReport } from "./volume-report.ts";

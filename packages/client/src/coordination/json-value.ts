@@ -2,7 +2,8 @@
  * Values of a shared map or a schedule as JSON, without the silent changes of `JSON.stringify`.
  */
 
-import { isBoxedPrimitive } from "node:util/types";
+import { isBoxedPrimitive, isDate } from "node:util/types";
+import { temporalClassOf } from "@quorate/foundation";
 import { warnOnce } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 
@@ -12,7 +13,7 @@ const opaqueClasses = [Map, Set, Promise, Error, RegExp, ArrayBuffer];
 const accessoryClasses = /^(?:Weak(?:Map|Set)|Abort(?:Signal|Controller)|Intl\.(?:\w+Format|Collator))$/;
 const smallBytesMax = 1_024;
 
-/** Encodes a value. A Date becomes its ISO text, if it is allowed. Throws ClientError `invalid` for what JSON would drop or distort. */
+/** Encodes a value. A Date or a value of Temporal becomes its ISO text, if it is allowed. Throws ClientError `invalid` for what JSON would drop or distort. */
 export function encodeJson(value: unknown, subject: string, { allowsDates = true } = {}): string {
   const reject = (what: string, cause?: unknown): never => {
     const remedy = "use objects, arrays, strings, finite numbers, booleans and null";
@@ -24,10 +25,11 @@ export function encodeJson(value: unknown, subject: string, { allowsDates = true
       const original = this[key];
       if (part === undefined && original === value) reject("it is undefined");
       if (part === undefined && Array.isArray(this)) reject("it has undefined in an array");
-      if (original instanceof Date && part === null) reject("it has an invalid Date");
-      if (original instanceof Date && !allowsDates)
+      const timeClass = isDate(original) ? "Date" : temporalClassOf(original);
+      if (timeClass === "Date" && part === null) reject("it has an invalid Date");
+      if (timeClass !== null && !allowsDates)
         reject(
-          "it has a Date, which would be read as a string; call toISOString(), or give the map a schema that converts it back",
+          `it has a ${timeClass}, which would be read as a string; call ${timeClass === "Date" ? "toISOString" : "toString"}(), or give the map a schema that converts it back`,
         );
       if (ArrayBuffer.isView(original)) reject(`it has a ${original.constructor.name}`);
       if (typeof part === "number" && !Number.isFinite(part)) reject(`it has the number ${part}`);

@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { isDeepStrictEqual } from "node:util";
+import { temporalClassOf } from "@quorate/foundation";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { StandardSchema } from "./standard-schema.ts";
 
@@ -62,7 +63,8 @@ function* changedPaths(
   output: unknown,
   path: readonly string[],
 ): Generator<readonly string[]> {
-  if (stored === (output instanceof Date ? output.toJSON() : output)) return;
+  const isTime = output instanceof Date || temporalClassOf(output) !== null;
+  if (stored === (isTime ? (output as { toJSON(): string }).toJSON() : output)) return;
   if (!isContainer(stored) || !isContainer(output) || Array.isArray(stored) !== Array.isArray(output))
     yield path;
   if (!isContainer(stored)) return;

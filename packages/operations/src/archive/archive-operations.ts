@@ -14,6 +14,7 @@ import type {
   Target,
 } from "@quorate/archive";
 import { type Bytes, toBytes, toWireRange } from "@quorate/client";
+import { momentMsOf } from "@quorate/foundation";
 import { abortable, checkInteger, type OperationOptions } from "../operation.ts";
 import { OperationError, type OperationErrorCode } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
@@ -23,8 +24,11 @@ import { storedKeys } from "./stored-keys.ts";
 
 /** Options of every operation that rebuilds a moment. Progress has the phases `snapshot`, in bytes, and `log`, in entries. */
 export type ArchiveOptions = OperationOptions & {
-  /** The revision or the time to restore. Default: the latest moment. */
-  readonly to?: number | Date;
+  /** The revision or the time to restore. A time is a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. Default: the latest moment. */
+  readonly to?:
+    | number
+    | Date
+    | { readonly [Symbol.toStringTag]: "Temporal.Instant" | "Temporal.ZonedDateTime" };
   /** Told of damage that the operation has worked around. */
   readonly onWarning?: (message: string) => void;
 };
@@ -185,9 +189,10 @@ function withArchive<Result>(
 
 function targetOf(to: ArchiveOptions["to"]): Target {
   if (to === undefined) return null;
-  return to instanceof Date
-    ? { atMs: checkInteger("to", to.getTime(), 0) }
-    : { revision: checkInteger("to", to, 1) };
+  const atMs = momentMsOf(to);
+  return atMs === null
+    ? { revision: checkInteger("to", to as number, 1) }
+    : { atMs: checkInteger("to", atMs, 0) };
 }
 
 function scratchDirOf(options: VerifyArchiveOptions & HostOption): string {

@@ -2,7 +2,6 @@
  * The options of a schedule, with their checks and defaults.
  */
 
-import { isDate } from "node:util/types";
 import { checkChoice, checkInteger, type Rules, rule } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
@@ -10,6 +9,7 @@ import { checkStopTimeout } from "../shutdown.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { dateOf, type Timing } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
+import { readDurationMs, readMomentMs } from "./temporal-times.ts";
 import { canonicalText, checkedTiming, dateText, intervalText, type ScheduleTime } from "./timing.ts";
 
 /** Options of `schedule`. */
@@ -161,7 +161,10 @@ export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
 
 /** The text of a timing. A cron expression is not parsed here. Throws ClientError `invalid`. */
 export function timingText(when: ScheduleTime): string {
-  if (isDate(when)) return dateText(when.getTime());
+  const atMs = readMomentMs(when);
+  if (atMs !== null) return dateText(atMs);
+  const durationMs = readDurationMs(when);
+  if (durationMs !== null) return intervalText({ everyMs: durationMs, startMs: null });
   if (typeof when === "object" && when !== null && "everyMs" in when) {
     const { everyMs, startAt, ...rest } = when;
     const [other] = Object.entries(rest).find(([, value]) => value !== undefined) ?? [];
@@ -169,11 +172,16 @@ export function timingText(when: ScheduleTime): string {
       throw new ClientError("invalid", `an interval has no option ${other}`, {
         remedy: "give only everyMs and startAt; for a local time, use a cron expression",
       });
-    if (startAt !== undefined && !isDate(startAt))
-      throw new ClientError("invalid", "startAt must be a Date", {
-        remedy: 'give a date such as new Date("2030-01-07T09:00:00Z")',
-      });
-    return intervalText({ everyMs, startMs: startAt?.getTime() ?? null });
+    const startMs = readMomentMs(startAt);
+    if (startAt !== undefined && startMs === null)
+      throw new ClientError(
+        "invalid",
+        "startAt must be a Date, a Temporal.Instant or a Temporal.ZonedDateTime",
+        {
+          remedy: 'give a date such as new Date("2030-01-07T09:00:00Z")',
+        },
+      );
+    return intervalText({ everyMs: readDurationMs(everyMs, startAt) ?? (everyMs as number), startMs });
   }
   if (typeof when !== "string")
     throw new ClientError("invalid", "a cron expression must be a string", {

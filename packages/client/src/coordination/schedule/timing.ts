@@ -18,10 +18,23 @@ import { datePrefix, type ScheduleState, type Timing } from "./schedule-state.ts
  * - a `Date`, which is rounded up to a whole second, for a single run;
  * - `"@manual"`, for a job that only `runNow()` starts.
  *
+ * A `Temporal.Instant` or a `Temporal.ZonedDateTime` may stand for a `Date`. A `Temporal.Duration` may stand for an interval, or for its
+ * `everyMs`. Its days have 24 hours, and weeks, months and years are rejected.
+ *
  * An interval may also be written as `"@every 1h30m"` or `"@every 7d from 2030-01-07T09:00:00Z"`, and a date as
  * `"@at 2030-01-31T12:00:00Z"`. A time that has two readings, such as Quartz's `"0 0 9 ? * 2"`, is rejected.
  */
-export type ScheduleTime = string | { readonly everyMs: number; readonly startAt?: Date } | Date;
+export type ScheduleTime =
+  | string
+  | {
+      readonly everyMs: number | { readonly [Symbol.toStringTag]: "Temporal.Duration" };
+      readonly startAt?:
+        | Date
+        | { readonly [Symbol.toStringTag]: "Temporal.Instant" | "Temporal.ZonedDateTime" };
+    }
+  | { readonly [Symbol.toStringTag]: "Temporal.Duration" }
+  | Date
+  | { readonly [Symbol.toStringTag]: "Temporal.Instant" | "Temporal.ZonedDateTime" };
 
 /** An interval. `startMs` is its first slot, or null if it has always run. */
 export type Interval = { readonly everyMs: number; readonly startMs: number | null };
