@@ -141,12 +141,20 @@ onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
     await assert.rejects(again.pause(), { code: "permission-denied", message: remedy });
     await again.stop();
 
-    // A date that is still far away cannot have run.
-    const later = app.schedule("later", new Date(rig.clock.wallNow() + 3_600_000), ignore);
-    await rig.until(() => root.get("/quorate/schedule/later/state"));
-    await later.reschedule(new Date(rig.clock.wallNow() + 500));
-    await succeeded(rig, root, "later");
+    // Its end could not be remembered, so a date does not run even if it is new, or if another user has stored it.
+    const later = app.schedule("later", new Date(rig.clock.wallNow() + 3_600_000), job);
+    await rig.until(async () => reports.length > 0 || root.get("/quorate/schedule/later/state"));
     assert.match(reports.splice(0).join(), remedy);
+    await later.stop();
+    await root.auth.grantPermission("app", "readwrite", { prefix: "/quorate/stored-schedule/" });
+    await root.schedules.set("stored", date, { handler: "mail" });
+    await root.schedules.set("removable", yearly, { handler: "other" });
+    const handler = app.schedules.handle("mail", job);
+    await rig.until(() => runs + reports.length > 1);
+    assert.match(reports.splice(0).join(), remedy);
+    await assert.rejects(app.schedules.get("removable").remove(), { message: remedy });
+    await handler.stop();
+    reports.length = 0;
 
     await root.auth.grantPermission("app", "readwrite", { prefix: "/quorate/finished-schedule/" });
     app.schedule("once", date, job);

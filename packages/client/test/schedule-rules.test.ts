@@ -166,6 +166,21 @@ test("at-least-once repeats a lost slot at once and a failed one later, until th
   );
 });
 
+test("the delivery of the replica that has started an attempt decides whether another follows", () => {
+  const [once, again] = [{ delivery: "at-most-once" }, { delivery: "at-least-once" }] as const;
+  const afterLoss = (runner: Partial<ScheduleRules>, recorder: Partial<ScheduleRules>, isFormer = false) => {
+    const first = scheduler(runner);
+    first.at(10);
+    // Release 0.7.0 stores no delivery.
+    const active = first
+      .state()
+      .active.map(({ delivery, ...run }) => ({ ...run, ...(!isFormer && delivery && { delivery }) }));
+    return scheduler(recorder, { ...first.state(), active }).end(11, "lost");
+  };
+  assert.deepEqual([afterLoss(once, again), afterLoss(again, once)], [null, "10#2"]);
+  assert.deepEqual([afterLoss(once, again, true), afterLoss(again, once, true)], ["10#2", null]);
+});
+
 test("a clock that is set back repeats no slot", () => {
   const { at, end } = scheduler();
   assert.deepEqual(

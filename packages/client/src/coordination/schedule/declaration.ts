@@ -179,7 +179,7 @@ export class Declaration implements ScheduleSource {
     return this.declaredAt > 0;
   }
 
-  /** Throws `already-exists` while a stored schedule has the name, and as `checkUnread` does. The runner reports that, and tries again. */
+  /** Throws `already-exists` while a stored schedule has the name, and `permission-denied` for a date whose name's history cannot be read. The runner reports that, and tries again. */
   async prepare(): Promise<void> {
     const { coordinator, name, prefix } = this.deps;
     const [history] = await Promise.all([
@@ -194,8 +194,7 @@ export class Declaration implements ScheduleSource {
           remedy: "rename the declaration, or remove the stored schedule",
         },
       );
-    if (history === null && !this.hub.keysOf(prefix).has(scheduleKeys.state))
-      FinishedNames.of(coordinator).checkUnread(this.rules);
+    if (history === null && dateOf(this.rules) !== null) throw FinishedNames.of(coordinator).denial();
     this.declaredAt ||= this.hub.revisionOf(prefix);
     this.history = history;
   }

@@ -12,17 +12,8 @@ import { range } from "../../keys/kv.ts";
 import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
-import { explain } from "../errors.ts";
 import { escapeName } from "../key-layout.ts";
-import {
-  clockAgreementMs,
-  dateOf,
-  finishedFolder,
-  formatFinished,
-  parseFinished,
-  scheduleKeys,
-  type Timing,
-} from "./schedule-state.ts";
+import { finishedFolder, formatFinished, parseFinished, scheduleKeys } from "./schedule-state.ts";
 
 /** What a new schedule must know of its name. Times are 0 if nothing is remembered. */
 export type NameHistory = {
@@ -47,9 +38,8 @@ const deletionsMax = 100;
 export class FinishedNames {
   private readonly coordinator: Coordinator;
   private readonly folder: string;
-  private room: Promise<boolean> | null = null;
+  private room: Promise<void> | null = null;
   private writes = 0;
-  private hasReported = false;
 
   private constructor(coordinator: Coordinator) {
     this.coordinator = coordinator;
@@ -72,29 +62,28 @@ export class FinishedNames {
     return this.readKeys(this.keysOf(name), signal, [key]);
   }
 
-  /** For a new record of a user who cannot {@link read}: throws `permission-denied` if its date may have run. */
-  checkUnread(timing: Timing): void {
-    const dateMs = dateOf(timing);
-    if (dateMs === null || dateMs > this.coordinator.wallMs() + clockAgreementMs) return;
-    const text = `its date does not run, because only ${this.folder} shows whether it has run before`;
-    throw new ClientError("permission-denied", text, { remedy: "let the user read and write those keys" });
+  /** The error for a user who lacks the permission. */
+  denial(): ClientError {
+    const text = `the user cannot run a single date or remove a schedule, because only ${this.folder} keeps its slots from running again`;
+    return new ClientError("permission-denied", text, { remedy: "let the user read and write those keys" });
   }
 
-  /** Makes room for a name, and resolves to the operations that remember it. A user who lacks the permission gets none, and one report. */
+  /** Throws the {@link denial} if the user may not read the names. Only the first success takes a request. */
+  async checkAccess(): Promise<void> {
+    this.room ??= this.trim().catch((error: unknown) => {
+      this.room = null;
+      unlessDenied(error);
+      throw this.denial();
+    });
+    await this.room;
+  }
+
+  /** Makes room for a name, and resolves to the operations that remember it. Throws as {@link checkAccess} does. */
   async remember(name: string, untilMs: number): Promise<readonly Operation<unknown>[]> {
     if (untilMs <= 0) return [];
-    if (this.room === null || ++this.writes % writesPerCount === 0)
-      this.room = this.trim().catch((error: unknown) => {
-        this.room = null;
-        return unlessDenied(error) ?? false;
-      });
-    if (await this.room) return [this.raise(this.folder + escapeName(name), untilMs)];
-    const subject = `schedule "${name}"`;
-    const text = `its end is not recorded under ${this.folder}, so a later schedule with its name may repeat a slot`;
-    if (!this.hasReported)
-      this.coordinator.report(subject, explain(new ClientError("permission-denied", text), subject));
-    this.hasReported = true;
-    return [];
+    if (++this.writes % writesPerCount === 0) this.room = null;
+    await this.checkAccess();
+    return [this.raise(this.folder + escapeName(name), untilMs)];
   }
 
   private keysOf(name: string): readonly string[] {
@@ -132,10 +121,10 @@ export class FinishedNames {
       .nested();
   }
 
-  private async trim(): Promise<true> {
+  private async trim(): Promise<void> {
     const { folder } = this;
     const { caller } = this.coordinator;
-    if ((await range(caller, { prefix: folder }, { countOnly: true })).count <= rememberedMax) return true;
+    if ((await range(caller, { prefix: folder }, { countOnly: true })).count <= rememberedMax) return;
     const { keyValues } = await range(caller, { prefix: folder }, {});
     const decoder = new TextDecoder();
     const oldest = keyValues
@@ -155,7 +144,6 @@ export class FinishedNames {
       // Another client is doing the same.
       if (!succeeded) break;
     }
-    return true;
   }
 }
 

@@ -17,7 +17,14 @@ import { positionAt } from "./local-cursor.ts";
 import { comparedKeys, leaseAfter } from "./schedule-changes.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
 import { slotsOf } from "./schedule-options.ts";
-import { formatState, type ScheduleState, scheduleKeys, withPause, withRequest } from "./schedule-state.ts";
+import {
+  dateOf,
+  formatState,
+  type ScheduleState,
+  scheduleKeys,
+  withPause,
+  withRequest,
+} from "./schedule-state.ts";
 import { readRecord, type ScheduleKeys } from "./schedule-status.ts";
 
 /** The keys of a declared or a stored schedule at one revision. */
@@ -100,8 +107,8 @@ export class ScheduleRecord {
   stateOf({ keys, history }: Found): ScheduleState {
     const stored = keys.get(scheduleKeys.state);
     const state = stored === undefined ? this.deps.initialState(keys) : readRecord(stored, this.subject);
-    if (stored === undefined && state !== null && history === undefined)
-      FinishedNames.of(this.deps.coordinator).checkUnread(state);
+    if (stored === undefined && state !== null && history === undefined && dateOf(state) !== null)
+      throw FinishedNames.of(this.deps.coordinator).denial();
     const cursor = Math.max(history?.finishedMs ?? 0, history?.forgottenMs ?? 0);
     if (state !== null && state.cursor < cursor)
       return { ...state, ...positionAt(slotsOf(this.deps.coordinator, state), cursor) };

@@ -409,7 +409,8 @@ export function doneUntil(
   { cursor, active }: ScheduleState,
   { delivery }: Pick<ScheduleRules, "delivery">,
 ): number {
-  return delivery === "at-most-once" ? cursor : Math.min(cursor, ...active.map(({ slot }) => slot - 1));
+  if (delivery === "at-most-once") return cursor;
+  return Math.min(cursor, ...active.flatMap((run) => (run.delivery === "at-most-once" ? [] : run.slot - 1)));
 }
 
 /** Whether a run did not succeed, or slots were missed. A cancellation, and a skip because of an overlap or a pause, were asked for. */
@@ -462,7 +463,7 @@ function endRun(state: ScheduleState, run: ActiveRun, outcome: RunOutcome, rules
   const skips = rules.overlap === "skip" && outcome.status !== "lost";
   const from = busy && startedAt - busy.until <= handOverMsMax ? busy.from : startedAt;
   const isUndone = outcome.status !== "succeeded" && run.isCanceled !== true;
-  if (isUndone && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
+  if (isUndone && (run.delivery ?? rules.delivery) === "at-least-once" && attempt < rules.attemptsMax) {
     const delayMs = outcome.status === "lost" ? 0 : backoffMs(attempt, retryBackoff);
     // Zero, not this replica's time, which may be ahead of the others'.
     return {
@@ -490,6 +491,7 @@ function claim(state: ScheduleState, rules: Rules, view: ReplicaView): Pick<Step
     startedAt: nowMs,
     lease,
     retryAt: null,
+    delivery: rules.delivery,
     ...(argument !== undefined && { argument }),
   });
   const retry = retriesOf(state).find(({ retryAt }) => retryAt !== null && retryAt <= nowMs);

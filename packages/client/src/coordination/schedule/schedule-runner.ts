@@ -270,8 +270,9 @@ export class ScheduleRunner {
           !this.hub.isLoaded(this.deps.prefix)
         )
           this.reportOnce(error.code, error);
-        // A record that cannot be read must not hold up the others.
-        if (error.code === "invalid" && this.claims?.hasUnseen !== true) this.endTurn();
+        // A record that cannot be read or run must not hold up the others.
+        const isUnusable = error.code === "invalid" || error.code === "permission-denied";
+        if (isUnusable && this.claims?.hasUnseen !== true) this.endTurn();
         if (this.isDrained) return;
         const { stopping } = this;
         await this.until(() => this.stopping !== stopping, retryDelayMs(++failures, coordinator.random));
@@ -477,6 +478,9 @@ export class ScheduleRunner {
     if (before === null && candidate?.isListed === true) txn = txn.if(candidate.listed);
     const wasListed = candidate?.isListed;
     if (claimed !== null && claims !== null) {
+      // A declaration has checked this at its start.
+      if (state.handler !== undefined && dateOf(state) !== null)
+        await this.untilClosed(FinishedNames.of(coordinator).checkAccess());
       // A run starts with its whole TTL.
       await coordinator.leases.refresh(claims.candidate.lease, this.closed);
       if (revision() !== modRevision || this.stopping !== null) return;

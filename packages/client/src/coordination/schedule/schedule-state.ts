@@ -13,6 +13,8 @@ export type ActiveRun = {
   /** The runner's lease in hexadecimal; null while a retry waits. */
   readonly lease: string | null;
   readonly retryAt: number | null;
+  /** That of the replica that has started the attempt. Migration: release 0.7.0 neither stores nor reads it. */
+  readonly delivery?: "at-most-once" | "at-least-once";
   /** Its replica aborts the job, and no further attempt follows. */
   readonly isCanceled?: true;
   /** The argument of a stored schedule at the first attempt. */
