@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type Client, type ClientOptions, type JobContext, op, type Schedule } from "@quorate/client";
+import { aborted } from "@quorate/foundation";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
@@ -330,6 +331,23 @@ onSimulatedAndEtcd("schedules", { concurrency: 2, timeout: 180_000 }, (test) => 
           );
       }
     assert.deepEqual(errors, []);
+  });
+
+  test("a second close lets a job go on, and destroy aborts it and ends both closes", async (rig) => {
+    const client = await rig.connect({ endpoints: (await rig.start()).endpoints });
+    const started = Promise.withResolvers<AbortSignal>();
+    await client
+      .schedule("loop", "@manual", ({ signal }) => (started.resolve(signal), aborted(signal)), {
+        onError: () => undefined,
+      })
+      .runNow();
+    const signal = await started.promise;
+    const closes = Promise.all([client.close(), client.close()]);
+    await client.put("still", "open");
+    assert.equal(signal.aborted, false);
+    client.destroy();
+    await closes;
+    assert.equal(signal.aborted, true);
   });
 
   test("a job's close waits for the other jobs, and that wait does not count against its own timeout", async (rig) => {

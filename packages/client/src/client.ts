@@ -22,6 +22,7 @@ import { type SessionListener, type SessionOptions, StreamSession } from "./call
 import { ClientError, closedError } from "./client-error.ts";
 import { Coordinator, type Observer } from "./coordination/coordinator.ts";
 import { Counter } from "./coordination/counter.ts";
+import { LockNames } from "./coordination/lock-names.ts";
 import { SharedMachine, type SharedMachineOptions } from "./coordination/machine/shared-machine.ts";
 import type { MultiPermit } from "./coordination/multi-permit.ts";
 import { Mutex, type MutexOptions } from "./coordination/mutex.ts";
@@ -83,6 +84,7 @@ export class Client implements AsyncDisposable {
   private readonly leases: LeaseHub;
   private readonly deps: QueueDeps;
   private readonly coordinator: Coordinator;
+  private readonly lockNames = new LockNames();
   /** Cluster membership. */
   readonly cluster: Cluster;
   /** Status, backup, defragmentation and alarms. */
@@ -287,6 +289,7 @@ export class Client implements AsyncDisposable {
    * If only your own replicas need the lock, use `mutex`.
    */
   lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
+    this.lockNames.note("lock", name);
     // oxlint-disable-next-line prefer-rest-params -- as in `get`
     return lock(this.deps, name, Array.isArray(arguments[2]) ? {} : options);
   }
@@ -296,6 +299,7 @@ export class Client implements AsyncDisposable {
    * with the error of `work`, or with `lease-lost` if the lock was lost before `work` finished. An error of `work` is then the `cause`.
    */
   withLock<T>(name: Bytes, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    this.lockNames.note("lock", name);
     return withLock(this.deps, this.coordinator.shutdown, name, work, options);
   }
 
@@ -344,7 +348,9 @@ export class Client implements AsyncDisposable {
     names: Names,
     options: MutexOptions = {},
   ): Mutex<Names extends string ? Permit : MultiPermit> {
-    return new Mutex(this.coordinator, names, options);
+    const mutex = new Mutex<Names extends string ? Permit : MultiPermit>(this.coordinator, names, options);
+    for (const name of mutex.names) this.lockNames.note("mutex", name);
+    return mutex;
   }
 
   /** Lists the mutexes that are held for an `owner`, each with its `name`, `owner` and `fencingToken`. It reads every lock's keys. */
@@ -458,7 +464,8 @@ export class Client implements AsyncDisposable {
    * scheduled jobs. Each hold is renewed until its work ends, and then passes on. A permit from `acquire` is awaited for one TTL at most.
    * Watches end when no job runs, so work may iterate over one. A job that waits for a lock makes other code give that lock up.
    * At the end, pending calls fail with `closed`. What `lease`, `lock` and `campaign` have returned expires after its TTL.
-   * A callback may await this call, which then resolves when all other work has ended.
+   * A callback may await this call, which then resolves when all other work has ended. A second call waits for the same close and aborts
+   * nothing more; {@link destroy} ends the wait.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop(this.deps.leasePool);
