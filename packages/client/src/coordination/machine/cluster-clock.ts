@@ -6,9 +6,9 @@
 import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
-import { ClientError, toClientError } from "../../client-error.ts";
+import { ClientError } from "../../client-error.ts";
 import { hasFakeDate } from "../../fake-timers.ts";
-import { busyError } from "../errors.ts";
+import { readMembersTimeMs } from "../members-time.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
 
@@ -44,14 +44,10 @@ export class ClusterClock {
     const { coordinator, serving, subject } = this.context;
     const { clock, caller } = coordinator;
     const [atMs, wallMs] = [clock.now(), coordinator.wallMs()];
-    const { clusterTimeMs } = await caller
-      .unary(maintenanceService.methods.status, StatusRequest.create(), { signal: serving })
-      .catch((cause: unknown) => {
-        // etcd reserves the status for root.
-        if (toClientError(cause).code !== "permission-denied") throw cause;
-        return { clusterTimeMs: 0 };
-      });
-    if (clusterTimeMs === 1) throw busyError(`${subject} is waiting for the members' clocks`);
+    const status = caller.unary(maintenanceService.methods.status, StatusRequest.create(), {
+      signal: serving,
+    });
+    const clusterTimeMs = await readMembersTimeMs(status, subject);
     // The members have read their clock at some time during the call.
     const [earlyMs, lateMs] = [
       wallMs - clusterTimeMs,
