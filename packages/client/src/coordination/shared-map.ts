@@ -17,6 +17,7 @@ import { KeySummary } from "./key-summary.ts";
 import { cachedBytes, MapRoom, type Reservation } from "./map-room.ts";
 import { MapUpdates, type StoredJson } from "./map-updates.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
+import { SortedMap } from "./sorted-map.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
 import { findDroppedData, findUnreadData } from "./unread-data.ts";
 import { WriteOrder } from "./write-order.ts";
@@ -87,6 +88,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
  * A replicated map of JSON values. Reads are synchronous and may lag behind other replicas' writes; values are frozen.
+ * Every replica lists the entries by key, in the order of the keys' UTF-8 bytes.
  * Writes of one key take effect in the order of the calls. They are durable when they resolve, and then visible here unless the map is stale.
  * They throw ClientError `invalid`, `too-large`, `busy`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
  */
@@ -102,7 +104,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly staleAfterMs: number;
   private readonly mirror: Mirror<KeySummary>;
   private readonly leases: EntryLeases;
-  private readonly cache = new Map<string, Value>();
+  private readonly cache = new SortedMap<Value>();
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
   private readonly order: WriteOrder;
@@ -186,17 +188,17 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     return this.cache.has(key);
   }
 
-  /** Iterates over the keys of the local copy. */
+  /** Iterates over the keys of the local copy, in ascending order. */
   keys(): IterableIterator<string> {
     return this.cache.keys();
   }
 
-  /** Iterates over the values of the local copy. */
+  /** Iterates over the values of the local copy, in the order of their keys. */
   values(): IterableIterator<Value> {
     return this.cache.values();
   }
 
-  /** Iterates over the keys and values of the local copy. */
+  /** Iterates over the keys and values of the local copy, in the order of the keys. */
   entries(): IterableIterator<[string, Value]> {
     return this.cache.entries();
   }

@@ -1,0 +1,98 @@
+/**
+ * A map that lists its entries in the store's order of keys, that of their UTF-8 bytes.
+ *
+ * The keys are also kept in sorted chunks, so that an insertion moves few of them and an iterator starts at once.
+ */
+
+const chunkKeysMax = 512;
+
+/** See the top of this file. As with a `Map`, an open iterator skips what is deleted, and reaches what is added after its position. */
+export class SortedMap<Value> {
+  private readonly byKey = new Map<string, Value>();
+  /** None is empty. */
+  private readonly chunks: string[][] = [];
+  /** How often a key was added or removed. */
+  private moves = 0;
+
+  get size(): number {
+    return this.byKey.size;
+  }
+
+  get(key: string): Value | undefined {
+    return this.byKey.get(key);
+  }
+
+  has(key: string): boolean {
+    return this.byKey.has(key);
+  }
+
+  set(key: string, value: Value): void {
+    const { size } = this;
+    if (this.byKey.set(key, value).size === size) return;
+    this.moves++;
+    const [index, at] = this.after(key);
+    const chunk = this.chunks[index];
+    if (chunk === undefined) return void this.chunks.push([key]);
+    chunk.splice(at, 0, key);
+    if (chunk.length > chunkKeysMax) this.chunks.splice(index + 1, 0, chunk.splice(chunkKeysMax / 2));
+  }
+
+  delete(key: string): void {
+    if (!this.byKey.delete(key)) return;
+    this.moves++;
+    const [index, at] = this.after(key);
+    const chunk = this.chunks[index] as string[];
+    chunk.splice(at - 1, 1);
+    if (chunk.length === 0) this.chunks.splice(index, 1);
+  }
+
+  keys(): Generator<string, undefined, undefined> {
+    return this.list((key) => key);
+  }
+
+  values(): IterableIterator<Value> {
+    return this.list((key) => this.byKey.get(key) as Value);
+  }
+
+  entries(): IterableIterator<[string, Value]> {
+    return this.list((key) => [key, this.byKey.get(key) as Value]);
+  }
+
+  private *list<Item>(itemOf: (key: string) => Item): Generator<Item, undefined, undefined> {
+    for (let index = 0, at = 0; index < this.chunks.length;) {
+      const key = this.chunks[index]?.[at++];
+      if (key === undefined) [index, at] = [index + 1, 0];
+      else {
+        const { moves } = this;
+        yield itemOf(key);
+        if (this.moves !== moves) [index, at] = this.after(key);
+      }
+    }
+  }
+
+  /** The chunk that a key belongs in, and the place of the first greater key there, which may be the chunk's end. */
+  private after(key: string): [number, number] {
+    const { chunks } = this;
+    const index = Math.max(0, countUpTo(key, chunks.length, (at) => chunks[at]?.[0] as string) - 1);
+    const chunk = chunks[index] ?? [];
+    return [index, countUpTo(key, chunk.length, (at) => chunk[at] as string)];
+  }
+}
+
+/** How many of some sorted keys are not greater than `key`. */
+function countUpTo(key: string, length: number, keyAt: (at: number) => string): number {
+  let [low, high] = [0, length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(key, keyAt(middle))) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+/** Compares code points. The operator `<` compares UTF-16 units, and so puts emoji before U+E000. */
+function isBefore(one: string, other: string): boolean {
+  let at = 0;
+  while (at < one.length && one.charCodeAt(at) === other.charCodeAt(at)) at++;
+  return (one.codePointAt(at) ?? -1) < (other.codePointAt(at) ?? -1);
+}
