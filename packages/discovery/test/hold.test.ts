@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { Client, Hold } from "@quorate/client";
+import { type Client, type Hold, op } from "@quorate/client";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
 import { makeConsistent, open, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -22,6 +22,7 @@ async function assertLostBy(client: Client, hold: Hold, lose: () => Promise<unkn
   await until(() => signal.aborted);
   assert.throws(throwIfLost, { code: "lease-lost" });
   assert.equal((await client.txn().if(held).commit()).succeeded, false);
+  await assert.rejects(client.txn().if(held).else(op.put("late", "")).commit(), { code: "lease-lost" });
 }
 
 test("Hold: a lock and a leadership are lost when their keys are deleted", async (context) => {

@@ -12,6 +12,7 @@ import {
   leaseService,
   type Method,
   maintenanceService,
+  type RequestOp,
   readOnlyPaths,
   type TxnRequest,
 } from "@quorate/etcd-api";
@@ -19,7 +20,7 @@ import {
 /** Whether sending the request a second time does no harm, whatever became of the first. */
 export function isRepeatable(method: Pick<Method, "path">, request: object): boolean {
   if (readOnlyPaths.has(method.path)) return true;
-  if (method.path === kvService.methods.txn.path) return isReadOnly(request as TxnRequest);
+  if (method.path === kvService.methods.txn.path) return isReadOnlyTxn(request as TxnRequest);
   if (method.path === maintenanceService.methods.alarm.path)
     return (request as AlarmRequest).action === AlarmAction.GET;
   return false;
@@ -74,9 +75,14 @@ export function followsWatches(method: Pick<Method, "path">, request: object): b
   return !("revision" in request && typeof request.revision === "number" && request.revision > 0);
 }
 
-function isReadOnly(txn: TxnRequest): boolean {
-  return [...txn.success, ...txn.failure].every(({ request }) => {
+function isReadOnlyTxn({ success, failure }: TxnRequest): boolean {
+  return isReadOnly(success) && isReadOnly(failure);
+}
+
+/** Whether a branch of a transaction has no write, at any depth. */
+export function isReadOnly(branch: readonly RequestOp[]): boolean {
+  return branch.every(({ request }) => {
     if (request === null || request.case === "requestRange") return true;
-    return request.case === "requestTxn" && isReadOnly(request.value);
+    return request.case === "requestTxn" && isReadOnlyTxn(request.value);
   });
 }

@@ -7,6 +7,7 @@ import { isError } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
 import type { ClientError } from "../client-error.ts";
+import { asGuard } from "../keys/guard.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { compare } from "../keys/txn.ts";
 import type { Lease } from "../leases/lease.ts";
@@ -27,7 +28,7 @@ export type Hold = {
    * below the highest that it has seen.
    */
   readonly fencingToken: number;
-  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold lasts. */
+  /** A condition for `client.txn().if(held)`. The store then applies the writes of either branch only while this hold lasts. */
   readonly held: Compare;
   /**
    * Throws the signal's error if the hold has ended. The function reads the clock, so it notices a pause of the process before the
@@ -53,7 +54,7 @@ export function createHold(
   const hold: Hold = {
     signal,
     fencingToken,
-    held: dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id),
+    held: dependOnLease(asGuard(compare.createRevision(key).equals(fencingToken), "lost"), lease.id),
     throwIfLost() {
       // Reading the clock aborts the signal of a lease that has expired.
       lease.isHeld();

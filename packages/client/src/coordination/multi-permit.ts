@@ -17,7 +17,7 @@ export type MultiPermit = AsyncDisposable & {
   readonly signal: AbortSignal;
   /** The fencing token of each name. Compare a token only with others of the same name. */
   readonly fencingTokens: Readonly<Record<string, number>>;
-  /** Conditions for `client.txn().if(...held)`. The store then applies the transaction only while all names are held. */
+  /** Conditions for `client.txn().if(...held)`. The store then applies the writes of either branch only while all names are held. */
   readonly held: readonly Compare[];
   /** Throws the signal's error if the hold of any name has ended. */
   readonly throwIfLost: () => void;

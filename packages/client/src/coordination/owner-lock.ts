@@ -5,6 +5,7 @@
 import { onAbort } from "../abort.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { toClientError } from "../client-error.ts";
+import { asGuard } from "../keys/guard.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { compare } from "../keys/txn.ts";
 import { taskBytes } from "../locks/queue-charge.ts";
@@ -182,5 +183,8 @@ function writing<Result>({ subject }: NameList, action: () => Promise<Result>): 
 }
 
 function fenceOf({ key, createRevision }: KeyValue): Fence {
-  return { fencingToken: createRevision, held: compare.createRevision(key).equals(createRevision) };
+  return {
+    fencingToken: createRevision,
+    held: asGuard(compare.createRevision(key).equals(createRevision), "lost"),
+  };
 }

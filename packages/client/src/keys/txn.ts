@@ -1,5 +1,8 @@
 /**
  * Transactions: comparisons select one of two branches, which runs atomically at one revision.
+ *
+ * A failed guard would select `else`. So a transaction that writes there is *fenced*: it is sent inside another one, which has only the
+ * guards as its conditions. A transaction that contains a fenced one is fenced too, so that its rejection means that nothing was written.
  */
 
 import {
@@ -20,7 +23,9 @@ import {
   callRules,
   type InnerOptions,
 } from "../calls/caller.ts";
+import { isReadOnly } from "../calls/repeatable.ts";
 import { ClientError } from "../client-error.ts";
+import { lossCodeOf } from "./guard.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
 import { type Bytes, keyId, type Selection, toBytes, toWireRange, withOwnBytes } from "./selection.ts";
 
@@ -61,7 +66,7 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
     return new Txn(this.caller, this.compares, [...this.success, ...operations] as const, this.failure);
   }
 
-  /** Adds operations that run if any comparison fails. */
+  /** Adds operations that run if any comparison fails. If they write, the failure of a hold's condition runs neither branch. */
   else<const Added extends Operations>(...operations: Added): Txn<Then, readonly [...Else, ...Added]> {
     checkParts("else", operations, "request", "op");
     return new Txn(this.caller, this.compares, this.success, [...this.failure, ...operations] as const);
@@ -69,24 +74,23 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
 
   /** Converts this transaction to an operation of another one. */
   nested(): Operation<TxnResult<Then, Else>> {
+    const { request, fence } = this.build();
+    if (fence.length > 0) fencedRequests.add(request);
     return {
-      request: { case: "requestTxn", value: this.toRequest() },
-      read: (response: ResponseOp["response"]) => this.read(expect(response, "responseTxn")),
+      request: { case: "requestTxn", value: request },
+      read: (response: ResponseOp["response"]) => this.read(expect(response, "responseTxn"), fence),
     };
   }
 
   /** Converts this transaction to the wire format. */
   toRequest(): TxnRequest {
-    return TxnRequest.create({
-      compare: this.compares,
-      success: this.success.map(toRequestOp),
-      failure: this.failure.map(toRequestOp),
-    });
+    return this.build().request;
   }
 
   /**
    * Executes the transaction. It is retried like a write, or like a read if it contains no write. It is linearizable unless it
-   * consists of serializable reads. Throws ClientError.
+   * consists of serializable reads. Throws ClientError: `lost` or `lease-lost` if a hold that guards writes in an `else` has ended. Nothing
+   * is written then.
    */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     // Only this package's own calls have `onUnknown`.
@@ -99,20 +103,49 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
       const { revision, succeeded } = await this.else(read).commit(options);
       return { revision, succeeded, results: [] } as unknown as TxnResult<Then, Else>;
     }
-    const result = this.read(await this.caller.unary(kvService.methods.txn, this.toRequest(), options));
+    const { request, fence } = this.build();
+    const result = this.read(await this.caller.unary(kvService.methods.txn, request, options), fence);
     if (result.succeeded) for (const each of this.compares) successListeners.get(each)?.(this.success);
+    else for (const each of fence) successListeners.get(each)?.(this.failure);
     return result;
   }
 
-  private read({ header, succeeded, responses }: TxnResponse): TxnResult<Then, Else> {
+  /** `fence` has the guards around the request; it is empty if the transaction is not fenced. */
+  private build(): { readonly request: TxnRequest; readonly fence: readonly Compare[] } {
+    const own = TxnRequest.create({
+      compare: this.compares,
+      success: this.success.map(toRequestOp),
+      failure: this.failure.map(toRequestOp),
+    });
+    const guards = new Set(isReadOnly(own.failure) ? [] : this.compares.filter(lossCodeOf));
+    for (const { request } of [...this.success, ...this.failure])
+      if (request.case === "requestTxn" && fencedRequests.has(request.value))
+        for (const guard of request.value.compare) guards.add(guard);
+    const fence = [...guards];
+    if (fence.length === 0) return { request: own, fence };
+    const success = [{ request: { case: "requestTxn", value: own } } as const];
+    return { request: TxnRequest.create({ compare: fence, success }), fence };
+  }
+
+  private read(response: TxnResponse, [guard]: readonly Compare[]): TxnResult<Then, Else> {
+    const { succeeded, responses } = guard === undefined ? response : insideFence(response, guard);
     const operations: Operations = succeeded ? this.success : this.failure;
     if (responses.length !== operations.length) {
       const text = `${responses.length} responses to ${operations.length} operations`;
       throw new ClientError("internal", text, { outcome: "unknown" });
     }
     const results = operations.map((operation, index) => operation.read(responses[index]?.response ?? null));
-    return { revision: revisionOf(header), succeeded, results } as unknown as TxnResult<Then, Else>;
+    return { revision: revisionOf(response.header), succeeded, results } as unknown as TxnResult<Then, Else>;
   }
+}
+
+const fencedRequests = new WeakSet<TxnRequest>();
+
+/** No branch has run if a guard has failed, so no result could describe that. Throws ClientError. */
+function insideFence({ succeeded, responses }: TxnResponse, guard: Compare): TxnResponse {
+  if (succeeded) return expect(responses[0]?.response ?? null, "responseTxn");
+  const text = "a hold that guards the transaction has ended, so nothing was written";
+  throw new ClientError(lossCodeOf(guard) ?? "lost", text);
 }
 
 const successListeners = new WeakMap<Compare, (operations: Operations) => void>();

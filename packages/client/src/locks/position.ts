@@ -8,6 +8,7 @@ import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
 import { ClientError, toClientError } from "../client-error.ts";
+import { asGuard } from "../keys/guard.ts";
 import { get } from "../keys/kv.ts";
 import type { Operation } from "../keys/operation.ts";
 import { compare, type Txn } from "../keys/txn.ts";
@@ -29,13 +30,16 @@ export type QueuePosition = AsyncDisposable & {
   readonly lease: Lease;
   /** Aborted when the hold was released or may have been lost. The reason is a ClientError. */
   readonly signal: AbortSignal;
-  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold's key exists. */
+  /** A condition for `client.txn().if(held)`. The store then applies the writes of either branch only while this hold's key exists. */
   readonly held: Compare;
   /** Whether the hold still lasts, as far as this process can know. The result stays correct after a pause of the process. */
   isHeld(): boolean;
   /** Throws ClientError `lease-lost` if the hold has ended. */
   throwIfLost(): void;
-  /** Returns the transaction with {@link held} added to its conditions. After the release, it returns one that fails. */
+  /**
+   * Returns the transaction with {@link held} added to its conditions. After a loss or the release, it writes nothing: its `succeeded` is
+   * false, or, if its `else` has writes, `commit` throws ClientError `lease-lost`.
+   */
   guard<Then extends readonly Operation<unknown>[], Else extends readonly Operation<unknown>[]>(
     txn: Txn<Then, Else>,
   ): Txn<Then, Else>;
@@ -74,7 +78,10 @@ export function holdPosition(
   onEnd: () => void,
 ): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
-  const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
+  const held = dependOnLease(
+    asGuard(compare.createRevision(key).equals(fencingToken), "lease-lost"),
+    lease.id,
+  );
   // Creating the signal on first use would save a few percent, but programs replace this property, which fails for a getter.
   const ended = new AbortController();
   const { signal } = ended;
@@ -120,7 +127,8 @@ export function holdPosition(
       if (!isHeld()) throw toClientError(signal.reason);
     },
     // The key outlasts a release that has failed, or that has found the lease lost.
-    guard: (txn) => txn.if(isReleased ? compare.createRevision(key).lessThan(0) : held),
+    guard: (txn) =>
+      txn.if(isReleased ? asGuard(compare.createRevision(key).lessThan(0), "lease-lost") : held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
   Object.defineProperty(plain, readLease, { value: expose, configurable: true });

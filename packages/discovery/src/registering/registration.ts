@@ -7,6 +7,7 @@
 
 import { asUnknown, ClientError, compare, type Hold, retryDelayMs } from "@quorate/client";
 import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
+import { asGuard } from "@quorate/client/guard";
 import { abortAtExit } from "@quorate/client/process-exit";
 import {
   type RegisteredInstance,
@@ -218,7 +219,10 @@ export class Registration implements AsyncDisposable {
     return {
       signal,
       fencingToken: fence,
-      held: compare.createRevision(instanceKey({ namespace, service, id })).equals(fence),
+      held: asGuard(
+        compare.createRevision(instanceKey({ namespace, service, id })).equals(fence),
+        "lease-lost",
+      ),
       throwIfLost() {
         signal.throwIfAborted();
         if (clock.now() >= incarnation.expiresAtMs - stopMs)

@@ -1,0 +1,24 @@
+/**
+ * Marks the conditions that prove a hold. A transaction with one writes nothing once it fails, not even in its `else`.
+ */
+
+import type { Compare } from "@quorate/etcd-api";
+
+/** The error code with which a hold reports its loss. */
+export type LossCode = "lost" | "lease-lost";
+
+/** A registered symbol, because the condition may reach another copy of this package. */
+const lossCode = Symbol.for("quorate.guard");
+
+type Guard = Compare & { readonly [lossCode]?: LossCode };
+
+/** Returns the condition as the proof of a hold. */
+export function asGuard(condition: Compare, code: LossCode): Compare {
+  const guard: Guard = { ...condition, [lossCode]: code };
+  return guard;
+}
+
+/** Returns undefined for a condition that proves no hold. */
+export function lossCodeOf(condition: Guard): LossCode | undefined {
+  return condition[lossCode];
+}
