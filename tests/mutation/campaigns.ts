@@ -45,7 +45,8 @@ export async function loadDefaultTask(flags: readonly string[] = []): Promise<Si
   const program = new Command();
   registerSim(program);
   const [sim] = program.commands;
-  sim?.parseOptions([...flags]);
+  // Only a whole parse sets the default of a flag such as --no-faults.
+  sim?.action(() => undefined).parse(flags, { from: "user" });
   const options = sim?.opts() as SimOptions;
   return { options, experiment: await loadExperiment(options), takeStrays: new UnhandledRejections().take };
 }
