@@ -4,7 +4,7 @@
 
 /**
  * - `invalid`: a setting or an argument is invalid.
- * - `unreachable`: the bucket did not respond, or asked to try again. A write may still take effect.
+ * - `unreachable`: the bucket or the source of its credentials did not respond, or asked to try again. A write may still take effect.
  * - `denied`: the credentials are missing or wrong, or lack a permission.
  * - `no-bucket`: the bucket or the directory does not exist.
  * - `unsupported`: the server does not honour conditional writes.

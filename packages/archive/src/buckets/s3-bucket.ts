@@ -5,19 +5,30 @@
  */
 
 import { createHash } from "node:crypto";
-import { type ClientRequest, request as httpRequest } from "node:http";
+import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { AwsV4Signer } from "aws4fetch";
 import { ArchiveError } from "../archive-error.ts";
+import type { ArchiveCredentials } from "../settings.ts";
 import { type Bucket, type StoredObject, silenceMsMin } from "./bucket.ts";
-import type { CredentialSource, Environment } from "./s3-credentials.ts";
+import { RequestTimer } from "./request-timer.ts";
+import { type CredentialSource, type Environment, providerOutage } from "./s3-credentials.ts";
 import { codeOf, connectionError, elementsOf, responseError, type S3Response } from "./s3-errors.ts";
 
 const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
 const silenceMsMax = 10_000;
 const smallBodyBytes = 64 * 1024;
-const requestMsMax = 120_000;
 const responseBytesMax = 1024 * 1024 * 1024;
+
+/** The domains of Amazon's other partitions, by the start of a region's name. */
+const domains: readonly (readonly [start: string, domain: string])[] = [
+  ["cn-", "amazonaws.com.cn"],
+  ["eusc-", "amazonaws.eu"],
+  ["us-iso-", "c2s.ic.gov"],
+  ["us-isob-", "sc2s.sgov.gov"],
+  ["us-isof-", "csp.hci.ic.gov"],
+  ["eu-isoe-", "cloud.adc-e.uk"],
+];
 
 type Request = {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -42,9 +53,10 @@ export class S3Bucket implements Bucket {
   private readonly uploadHeaders: Readonly<Record<string, string>>;
   private readonly credentials: CredentialSource;
   private readonly signal: AbortSignal | undefined;
-  /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
+  /** A request fails after this long without traffic. */
   private readonly silenceMs: number;
-  private readonly pending = new Set<ClientRequest>();
+  /** The small requests in progress. */
+  private readonly pending = new Set<RequestTimer>();
   /** See {@link limitSilence}; null if it is not in force. */
   private briefSilenceMs: number | null = null;
   /** The signer's derived keys, one per day and secret. */
@@ -146,7 +158,7 @@ export class S3Bucket implements Bucket {
 
   limitSilence(silenceMs: number): void {
     this.briefSilenceMs = Math.min(this.silenceMs, silenceMs);
-    for (const { socket } of this.pending) socket?.setTimeout(this.briefSilenceMs);
+    for (const timer of this.pending) timer.limitSilence(this.briefSilenceMs);
   }
 
   private urlOf(key: string): string {
@@ -167,11 +179,36 @@ export class S3Bucket implements Bucket {
     return mayHaveExpired ? this.sendOnce(request, true) : response;
   }
 
-  private async sendOnce(
-    { method, url, headers, body }: Request,
-    wereRejected: boolean,
-  ): Promise<S3Response> {
-    const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
+  private async sendOnce(request: Request, wereRejected: boolean): Promise<S3Response> {
+    // A large body may be on its way behind a proxy's buffers.
+    const isSmall = (request.body?.length ?? 0) <= smallBodyBytes;
+    const silenceMs = (isSmall ? this.briefSilenceMs : null) ?? this.silenceMs;
+    const signal = request.method === "GET" ? this.signal : undefined;
+    const timer = new RequestTimer(silenceMs, signal);
+    if (isSmall) this.pending.add(timer);
+    let secrets: readonly string[] | null = null;
+    try {
+      const credentials = await Promise.race([timer.expired, this.credentials(wereRejected)]);
+      const signed = await Promise.race([timer.expired, this.sign(request, credentials)]);
+      secrets = signed.secrets;
+      return { ...(await Promise.race([timer.expired, exchange(signed, timer)])), secrets };
+    } catch (cause) {
+      this.briefSilenceMs = null;
+      if (cause instanceof ArchiveError) throw cause;
+      if (secrets === null && !signal?.aborted) throw providerOutage(cause);
+      const { host } = new URL(request.url);
+      throw connectionError({ name: this.name, host, secrets: secrets ?? [] }, cause);
+    } finally {
+      timer.stop();
+      this.pending.delete(timer);
+    }
+  }
+
+  private async sign(
+    request: Request,
+    { accessKeyId, secretAccessKey, sessionToken }: ArchiveCredentials,
+  ): Promise<Request & Pick<S3Response, "secrets">> {
+    const { method, url, headers, body } = request;
     if (this.signingKeys.size > 1) this.signingKeys.clear();
     const sign = async () =>
       new AwsV4Signer({
@@ -187,23 +224,9 @@ export class S3Bucket implements Bucket {
       // The signer's message would repeat the credentials.
       throw new ArchiveError("denied", `the credentials for ${this.name} have invalid characters`);
     });
-    const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
-    const signal = method === "GET" ? this.signal : undefined;
-    // A large body may be on its way behind a proxy's buffers.
-    const isSmall = (body?.length ?? 0) <= smallBodyBytes;
-    const silenceMs = (isSmall ? this.briefSilenceMs : null) ?? this.silenceMs;
     const signature = signed.headers.get("authorization")?.split("Signature=")[1];
     const secrets = [accessKeyId, secretAccessKey, sessionToken ?? "", signature ?? ""];
-    const response = await exchange(
-      body === undefined ? sent : { ...sent, body },
-      silenceMs,
-      isSmall ? this.pending : null,
-      signal,
-    ).catch((cause: unknown) => {
-      this.briefSilenceMs = null;
-      throw connectionError({ name: this.name, host: signed.url.host, secrets }, cause);
-    });
-    return { ...response, secrets };
+    return { ...request, url: signed.url.href, headers: Object.fromEntries(signed.headers), secrets };
   }
 
   private errorOf(response: S3Response): ArchiveError {
@@ -220,7 +243,7 @@ function bucketUrlOf(
   if (addressing !== null && addressing !== "path" && addressing !== "virtual")
     throw invalid("needs addressing=path or addressing=virtual");
   if (endpoint === null) {
-    const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
+    const host = `s3.${region}.${domains.find(([start]) => region.startsWith(start))?.[1] ?? "amazonaws.com"}`;
     // Amazon's certificate does not cover a bucket with a dot in its name.
     const isPath = addressing === null ? bucket.includes(".") : addressing === "path";
     return isPath ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
@@ -249,13 +272,12 @@ function encryptionHeaders(query: URLSearchParams): Readonly<Record<string, stri
 
 function exchange(
   { method, url, headers, body }: Request,
-  silenceMs: number,
-  pending: Set<ClientRequest> | null,
-  signal: AbortSignal | undefined,
+  timer: RequestTimer,
 ): Promise<Omit<S3Response, "secrets">> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
-    const outgoing = request(url, { method, headers, timeout: silenceMs, signal }, (incoming) => {
+    const outgoing = timer.watch((timeout) => request(url, { method, headers, timeout }));
+    outgoing.on("response", (incoming) => {
       // MinIO closes the connection after it has rejected an upload, and does not announce that.
       if (body !== undefined && (incoming.statusCode ?? 0) >= 300) outgoing.shouldKeepAlive = false;
       const chunks: Buffer[] = [];
@@ -269,18 +291,6 @@ function exchange(
       incoming.on("end", () =>
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) }),
       );
-    });
-    outgoing.on("timeout", () =>
-      outgoing.destroy(new Error(`no response for ${(outgoing.socket?.timeout ?? silenceMs) / 1000} s`)),
-    );
-    const timer = setTimeout(
-      () => outgoing.destroy(new Error(`no complete response in ${requestMsMax / 1000} s`)),
-      requestMsMax,
-    );
-    pending?.add(outgoing);
-    outgoing.on("close", () => {
-      clearTimeout(timer);
-      pending?.delete(outgoing);
     });
     outgoing.on("error", reject);
     outgoing.end(body);
