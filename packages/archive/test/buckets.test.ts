@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { inspect, promisify } from "node:util";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { scratch } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import { bucketContract } from "@quorate/testkit/fixtures/bucket-contract";
 import { credentials, failure, S3StandIn } from "@quorate/testkit/fixtures/s3-stand-in";
 import { lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
@@ -334,3 +335,27 @@ test("directory: what root writes belongs to the owner of the records", {
     [0, 1234, 1234, 1234],
   );
 });
+
+test(
+  "directory: operations fail while the volume hangs, and those that had not begun never run",
+  options,
+  async (context) => {
+    const [clock, directory] = [new TestClock(), scratch(context)];
+    const { disk } = makeNodeStoreHost();
+    const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const open = disk.open.bind(disk);
+    disk.open = (...args) => {
+      entered.resolve();
+      return released.promise.then(() => open(...args));
+    };
+    const bucket = new DirectoryBucket({ ...host, disk, clock }, directory);
+    const failures = [bucket.get("head"), bucket.put("head", bytesOf("late"))].map((operation) =>
+      assert.rejects(operation, { code: "unreachable", message: /no response within 120 s/ }),
+    );
+    await entered.promise;
+    await clock.advance(120_000);
+    await Promise.all(failures);
+    released.resolve();
+    assert.equal(await bucket.get("head"), null);
+  },
+);

@@ -7,6 +7,8 @@ import { randomBytes } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import type { CodedLine } from "@quorate/foundation/log-events";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { limitWait } from "@quorate/foundation/time-limit";
 import type { Log } from "./log/log.ts";
 
 /** A time server. */
@@ -28,6 +30,7 @@ const rootDistanceMsMax = 1000;
 /** Seconds from 1900, where NTP begins, to 1970. */
 const eraSeconds = 2_208_988_800;
 const timeoutMs = 5000;
+const lookupMsMax = 60_000;
 /** The polling interval (RFC 4330 §10 requires at least 15 s). */
 const everyMs = 10 * 60_000;
 const retryMs = 60_000;
@@ -35,7 +38,12 @@ const offsetMsMax = 50;
 
 /** Sends one query. @throws Error if there is no response, or the server is not synchronised */
 export async function queryTime({ host, port }: TimeServer): Promise<TimeResponse> {
-  const { address, family } = await lookup(host, { order: "ipv4first" });
+  const { address, family } = await limitWait(
+    systemClock,
+    lookup(host, { order: "ipv4first" }),
+    lookupMsMax,
+    () => new Error(`its name was not resolved within ${lookupMsMax / 1000} s`),
+  );
   return new Promise((resolve, reject) => {
     const socket = createSocket(family === 6 ? "udp6" : "udp4");
     let hasEnded = false;

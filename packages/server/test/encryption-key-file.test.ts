@@ -10,6 +10,7 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { makeNodeClock } from "@quorate/member/node";
 import { TestClock } from "@quorate/testkit/clock";
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
@@ -149,4 +150,16 @@ test("a reload logs the removal of a key that values still need", options, async
   writeFileSync(path, lines.slice(1).join("\n"));
   await keyring.reload();
   assert.match(logged.join(), /values still need the encryption key "New"/);
+});
+
+test("a key command that exceeds a limit is stopped even if it ignores SIGTERM", {
+  timeout: 10_000,
+}, async () => {
+  const program = `process.on("SIGTERM", () => undefined).stdout.on("error", () => undefined);
+    process.stdout.write(Buffer.alloc(${inputBytesMax.file + 1}));
+    setTimeout(() => undefined, 15_000);`;
+  await assert.rejects(
+    readKeys({ kind: "command", words: [process.execPath, "-e", program] }),
+    /printed too much/,
+  );
 });

@@ -6,9 +6,17 @@ import { createSocket } from "node:dgram";
 import { lookup, Resolver, resolveSrv } from "node:dns/promises";
 import { isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
+import type { Clock } from "@quorate/foundation";
 import { isLoopback } from "@quorate/foundation/loopback";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { limitWait } from "@quorate/foundation/time-limit";
 import { formatAddress, isAddress, parseAddress } from "./address.ts";
 import { TransportError } from "./transport-error.ts";
+
+/** Longer than the system's resolver and the direct queries take to fail with their default settings. */
+const resolveMsMax = 60_000;
+/** A lookup cannot be canceled, and occupies a thread. So the next caller waits for one that is overdue, and starts no other. */
+const overdue = new Map<string, Promise<readonly string[]>>();
 
 /**
  * The IP addresses of a host. The system's resolver discards a response that takes five seconds, so after a timeout the name servers
@@ -29,7 +37,22 @@ export async function resolveHost(host: string): Promise<readonly string[]> {
 }
 
 /** A name stands for its A and AAAA records. Without a port, it stands for its SRV records if it has no others or begins with `_`. @internal */
-export async function resolveName(name: string, defaultPort: number): Promise<readonly string[]> {
+export function resolveName(
+  name: string,
+  defaultPort: number,
+  clock: Clock = systemClock,
+): Promise<readonly string[]> {
+  const key = `${name} ${defaultPort}`;
+  const result = overdue.get(key) ?? queryName(name, defaultPort);
+  return limitWait(clock, result, resolveMsMax, () => {
+    const forget = (): void => void overdue.delete(key);
+    if (!overdue.has(key)) result.then(forget, forget);
+    overdue.set(key, result);
+    return new Error("the name cannot be resolved (ETIMEOUT)");
+  });
+}
+
+async function queryName(name: string, defaultPort: number): Promise<readonly string[]> {
   const hasPort = isAddress(name);
   const { host, port } = parseAddress(hasPort ? name : `${name}:${defaultPort}`);
   const hosts = async (): Promise<readonly string[]> =>

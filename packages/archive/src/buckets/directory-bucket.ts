@@ -5,6 +5,7 @@
 import { lchown, lstat, mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type Clock, errorMessage, isNoSpace, pause } from "@quorate/foundation";
+import { limitWait } from "@quorate/foundation/time-limit";
 import type { Random } from "@quorate/raft";
 import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { ArchiveError } from "../archive-error.ts";
@@ -13,6 +14,8 @@ import { lockInThread } from "./lock-thread.ts";
 
 const lockRetryMs = 10;
 const lockWaitMs = 10_000;
+/** Includes the wait for earlier operations. */
+const operationMsMax = 120_000;
 const draftSuffix = ".draft";
 
 type DirectoryHost = { readonly disk: Disk; readonly clock: Clock; readonly random: Random };
@@ -160,8 +163,11 @@ export class DirectoryBucket implements Bucket {
     );
   }
 
+  /** An operation that has begun when its time is up goes on, and still holds up the others. */
   private inTurn<Value>(work: () => Promise<Value>): Promise<Value> {
-    const result = this.queue.then(work).catch((cause: unknown) => {
+    let expiry: ArchiveError | null = null;
+    const begin = (): Promise<Value> => (expiry === null ? work() : Promise.reject(expiry));
+    const result = this.queue.then(begin).catch((cause: unknown) => {
       if (!(cause instanceof DiskError)) throw cause;
       const message = errorMessage(cause);
       const remedy =
@@ -173,7 +179,10 @@ export class DirectoryBucket implements Bucket {
         : new ArchiveError("unreachable", `${message}; ${remedy}`, { cause });
     });
     this.queue = result.catch(() => undefined);
-    return result;
+    return limitWait(this.host.clock, result, operationMsMax, () => {
+      const text = `${this.name}: no response within ${operationMsMax / 1000} s; check the archive's volume`;
+      return (expiry = new ArchiveError("unreachable", text));
+    });
   }
 }
 

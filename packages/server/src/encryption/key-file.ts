@@ -37,7 +37,12 @@ export async function readKeys(source: KeySource): Promise<readonly EncryptionKe
     return parseKeys(decode(await readBounded(source.path).catch(unreadable), source.path), source.path);
   }
   const [program = "", ...args] = source.words;
-  const limits = { timeout: commandTimeoutMs, maxBuffer: inputBytesMax.file, encoding: "buffer" } as const;
+  const limits = {
+    timeout: commandTimeoutMs,
+    maxBuffer: inputBytesMax.file,
+    killSignal: "SIGKILL",
+    encoding: "buffer",
+  } as const;
   const output = await run(program, args, limits).catch((error: unknown) => {
     throw new Error(`the command for encryption keys, ${program}, ${describeEnd(error)}`);
   });
@@ -48,7 +53,8 @@ export async function readKeys(source: KeySource): Promise<readonly EncryptionKe
 /** Describes how the program exited, without quoting its output. */
 function describeEnd(error: unknown): string {
   const { code, killed, signal } = error as { code?: unknown; killed?: boolean; signal?: string | null };
-  if (killed === true) return `did not exit within ${commandTimeoutMs / 1000} s, or printed too much`;
+  if (killed === true || code === "ERR_CHILD_PROCESS_STDIO_MAXBUFFER")
+    return `did not exit within ${commandTimeoutMs / 1000} s, or printed too much`;
   if (typeof code === "number") return `failed with exit code ${code}; try it by hand`;
   if (typeof signal === "string") return `was killed by ${signal}`;
   return `could not be started (${String(code)}); give an existing program, followed by its arguments separated by spaces`;

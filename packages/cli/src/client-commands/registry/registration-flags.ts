@@ -144,7 +144,8 @@ async function ownAddress({ client, call }: Connection): Promise<string> {
   const { listNamespaces } = registryService.methods;
   await call(listNamespaces, listNamespaces.request.create());
   const { hostname, port } = new URL(client.endpoint);
-  const socket = connect({ host: hostname.replace(/^\[(.*)\]$/, "$1"), port: Number(port) });
+  const socket = connect({ host: hostname.replace(/^\[(.*)\]$/, "$1"), port: Number(port), timeout: 10_000 });
+  socket.once("timeout", () => socket.destroy(new Error("the connection timed out")));
   try {
     await new Promise((resolve, reject) => socket.once("connect", resolve).once("error", reject));
     return (socket.localAddress ?? "").replace(/^::ffff:/, "");
