@@ -1,12 +1,18 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { createSecureServer } from "node:http2";
 import type { AddressInfo } from "node:net";
+import { join } from "node:path";
 import { test } from "node:test";
 import type { CallContext } from "@quorate/server";
+import { scratch } from "@quorate/testkit";
 import { given } from "@quorate/testkit/fixtures/server/given";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { FlagValues } from "../src/config/flag-values.ts";
 import { readTracing } from "../src/settings/tracing-settings.ts";
-import { openTracing } from "../src/tracing/tracing.ts";
+import { openTracing, type TracingSettings } from "../src/tracing/tracing.ts";
 
 function settingsOf(line: string, env: Record<string, string> = {}) {
   return readTracing(new FlagValues(given({ args: line }).assignments), env);
@@ -150,3 +156,71 @@ for (const [protocol, contentType] of [
     assert.equal(await received.promise, contentType);
   });
 }
+
+/** Sends one span, and resolves to the troubles that were reported. */
+async function exportSpan(
+  target: Pick<TracingSettings, "protocol" | "url">,
+): Promise<readonly (string | null)[]> {
+  const troubles: (string | null)[] = [];
+  const settings = { ...target, serviceName: "etcd", instanceId: "a", share: 1, obeysCallers: true };
+  const tracing = await openTracing(settings, (trouble) => troubles.push(trouble));
+  const call: Partial<CallContext> = {
+    path: "/etcdserverpb.KV/Put",
+    metadata: () => null,
+    via: "grpc",
+    peer: "",
+  };
+  tracing.calls.begin(call as CallContext)?.end(0, "");
+  await tracing.close();
+  return troubles;
+}
+
+test("traces reach an IP address over gRPC with TLS, only if the certificate names it", async (context) => {
+  const [authority, folder] = [new TestAuthority("ca"), scratch(context)];
+  const { cert, key } = authority.issue({ commonName: "member" });
+  for (const [name, text] of Object.entries({
+    CERTIFICATE: authority.cert,
+    CLIENT_CERTIFICATE: cert,
+    CLIENT_KEY: key,
+  })) {
+    writeFileSync(join(folder, name), text);
+    process.env[`OTEL_EXPORTER_OTLP_${name}`] = join(folder, name);
+    context.after(() => delete process.env[`OTEL_EXPORTER_OTLP_${name}`]);
+  }
+  const collectorFor = async (address: string): Promise<string> => {
+    const identity = authority.issue({ commonName: "collector", addresses: [address] });
+    const collector = createSecureServer(
+      { ...identity, ca: authority.cert, requestCert: true },
+      (request, response) => {
+        response.setHeader("content-type", "application/grpc");
+        response.addTrailers({ "grpc-status": "0" });
+        request.resume().on("end", () => response.end(Buffer.alloc(5)));
+      },
+    );
+    context.after(() => collector.close());
+    await once(collector.listen(0, "127.0.0.1"), "listening");
+    return `https://127.0.0.1:${(collector.address() as AddressInfo).port}`;
+  };
+  assert.deepEqual(await exportSpan({ protocol: "grpc", url: await collectorFor("127.0.0.1") }), []);
+  process.env["OTEL_EXPORTER_OTLP_ENDPOINT"] = await collectorFor("127.0.0.1");
+  context.after(() => delete process.env["OTEL_EXPORTER_OTLP_ENDPOINT"]);
+  assert.deepEqual(await exportSpan({ protocol: "grpc", url: null }), []);
+  const [trouble] = await exportSpan({ protocol: "grpc", url: await collectorFor("127.0.0.2") });
+  assert.match(trouble ?? "", /127\.0\.0\.1 is not in the cert's list/);
+});
+
+test("an export that the collector never finishes is reported", { timeout: 5000 }, async (context) => {
+  const collector = createServer();
+  context.after(() => collector.close().closeAllConnections());
+  await once(collector.listen(0, "127.0.0.1"), "listening");
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const troubles = exportSpan({
+    protocol: "http",
+    url: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+  });
+  await once(collector, "request");
+  context.mock.timers.tick(30_000);
+  collector.closeAllConnections();
+  context.mock.timers.reset();
+  assert.deepEqual(await troubles, ["no complete response within 30 s"]);
+});

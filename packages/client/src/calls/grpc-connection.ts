@@ -15,6 +15,7 @@ import {
 } from "@grpc/grpc-js";
 import { decode, type Method } from "@quorate/etcd-api";
 import { type Deadline, setDeadline, timerMsMax, withDeadline } from "@quorate/foundation";
+import { placeholderServerName } from "@quorate/foundation/server-name";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { ClientError, closedError } from "../client-error.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
@@ -34,11 +35,6 @@ import { statusError } from "./status.ts";
 const messageBytesMax = 2 ** 31 - 1;
 /** Calls make at most one extra connection attempt in this time to an endpoint that refuses connections. */
 const redialEveryMs = 100;
-/**
- * The library always sends a server name (SNI). That must not be an IP address (RFC 6066 §3): Node and Bun throw. So this
- * reserved name is sent instead, and the certificate is checked against the address.
- */
-const placeholderServerName = "ip-address.invalid";
 
 /** Creates a gRPC connection to one member, which is established on first use. */
 export function newGrpcConnection(address: EndpointAddress, settings: Settings): Connection {

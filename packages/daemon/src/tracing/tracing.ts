@@ -32,6 +32,9 @@ export type OpenTracing = Tracing & {
   close(): Promise<void>;
 };
 
+/** The SDK gives a batch up after this long. The timeout of its HTTP exporters limits only the silence of an open connection. */
+const exportMsMax = 30_000;
+
 /** These traces are rare and valuable for diagnosis, so they are always sampled. */
 const alwaysMade: ReadonlySet<string> = new Set([
   "ElectionTimeout",
@@ -95,7 +98,8 @@ async function makeExporter({ protocol, url }: TracingSettings): Promise<SpanExp
   const config = url === null ? {} : { url };
   if (protocol === "grpc") {
     const { OTLPTraceExporter } = await import("@opentelemetry/exporter-trace-otlp-grpc");
-    return new OTLPTraceExporter(config);
+    const credentials = (await import("./collector-credentials.ts")).collectorCredentials(url);
+    return new OTLPTraceExporter({ ...config, ...(credentials && { credentials }) });
   }
   const { OTLPTraceExporter } = await (protocol === "http"
     ? import("@opentelemetry/exporter-trace-otlp-http")
@@ -106,13 +110,21 @@ async function makeExporter({ protocol, url }: TracingSettings): Promise<SpanExp
 /** The SDK itself does not report an unresponsive collector. */
 function watch(exporter: SpanExporter, onDelivery: DeliveryListener): SpanExporter {
   let isBroken = false;
+  const report = (trouble: string | null): void => {
+    if ((trouble !== null) !== isBroken) onDelivery(trouble);
+    isBroken = trouble !== null;
+  };
   return {
     export(spans, done) {
+      const timer = setTimeout(
+        report,
+        exportMsMax,
+        `no complete response within ${exportMsMax / 1000} s`,
+      ).unref();
       exporter.export(spans, (result) => {
+        clearTimeout(timer);
         const code: number = result.code;
-        const isFailed = code !== 0;
-        if (isFailed !== isBroken) onDelivery(isFailed ? (result.error?.message ?? "unknown error") : null);
-        isBroken = isFailed;
+        report(code === 0 ? null : (result.error?.message ?? "unknown error"));
         done(result);
       });
     },
