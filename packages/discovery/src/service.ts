@@ -67,6 +67,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
   private readonly chooser: Chooser;
   private readonly caller: ServiceCaller;
   private readonly dialTimeoutMs: number;
+  private readonly timeoutMs: number;
   private readonly listTimeoutMs: number;
   private readonly ended: AbortSignal;
 
@@ -86,6 +87,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     this.select = (instances) => (conditions.length === 0 ? instances : instances.filter(matches));
     const title = conditions.length === 0 ? service : `${service} with ${conditions.join(" and ")}`;
     this.dialTimeoutMs = toNumber(dialTimeoutMs);
+    this.timeoutMs = toNumber(timeoutMs);
     this.listTimeoutMs = listTimeoutMs;
     this.ended = ended;
     this.chooser = new Chooser({
@@ -146,16 +148,18 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
 
   /**
    * Sends an HTTP request to an instance and returns a `fetch` response. Idempotent HTTP methods count as idempotent
-   * calls. The timeout covers the response headers, and `signal` also the body.
+   * calls. The timeout covers the response headers, and `signal` also the body. Reading the body throws ClientError
+   * `timeout` after five minutes without data, or after the timeout if that is longer.
    */
   async fetch(path: string, options: FetchOptions = {}): Promise<Response> {
     rule.text("the path of a fetch", path);
     checkOptions("fetch", options, fetchRules);
+    const request = { ...options, timeoutMs: options.timeoutMs ?? this.timeoutMs };
     let former: Response | null = null;
     return this.run(async (instance, signal) => {
       // Its connection is free again.
       await former?.body?.cancel().catch(() => undefined);
-      former = await sendHttp(instance, path, options, this.dialTimeoutMs, signal);
+      former = await sendHttp(instance, path, request, this.dialTimeoutMs, signal);
       return former;
     }, callOptionsOf(options));
   }

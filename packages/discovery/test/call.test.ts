@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer, type RequestListener, type Server, type ServerResponse } from "node:http";
+import { Agent, createServer, type RequestListener, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
+import { brotliCompressSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { ClientError } from "@quorate/client";
 import { freePort, Subprocess, until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -250,6 +250,7 @@ describe("a service call", () => {
       "/gzip": gzipSync(text),
       "/deflate": deflateSync(text),
       "/br": brotliCompressSync(text),
+      "/zstd": zstdCompressSync(text),
       "/gzip/mislabelled": Buffer.from(text),
     };
     const port = await listen(context, ({ url = "" }, response) => {
@@ -266,6 +267,36 @@ describe("a service call", () => {
     }
     assert.equal(await (await get("/gzip", "HEAD")).text(), "");
     await assert.rejects((await get("/gzip/truncated")).text(), { code: "Z_BUF_ERROR" });
+  });
+
+  test("fails a body that stalls for five minutes, unless its reader is the cause", async (context) => {
+    const large = Buffer.alloc(4 * 1024 * 1024);
+    const port = await listen(context, ({ url }, response) => {
+      if (url === "/large") response.end(large);
+      else response.write("{");
+    });
+    const { service } = await serve(context, [port]);
+    const start = async (path: string, timeoutMs: number) => {
+      const agent = new Agent();
+      context.after(() => agent.destroy());
+      const response = await service.fetch(path, { agent, timeoutMs });
+      const [socket] = Object.values(agent.sockets).flat();
+      assert.ok(socket);
+      return { response, socket };
+    };
+    const stalled = await start("/", 30_000);
+    assert.equal(stalled.socket.timeout, 300_000);
+    // Lets the timeout expire without the wait.
+    stalled.socket.emit("timeout");
+    await assert.rejects(stalled.response.text(), { code: "timeout", outcome: "unknown" });
+
+    const unread = await start("/large", 400_000);
+    assert.equal(unread.socket.timeout, 400_000);
+    await until(() => unread.socket.isPaused());
+    unread.socket.emit("timeout");
+    assert.equal((await unread.response.bytes()).length, large.length);
+
+    assert.ok(!(await start("/", Number.POSITIVE_INFINITY)).socket.timeout);
   });
 
   test("in a burst is retried once beyond the budget if it was never sent", async (context) => {

@@ -9,7 +9,7 @@ import { Agent as TlsAgent, request as tlsRequest } from "node:https";
 import { Readable } from "node:stream";
 import { promisify } from "node:util";
 import { ClientError, waitDeadlineClock } from "@quorate/client";
-import { toError } from "@quorate/foundation";
+import { timerMsMax, toError } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServiceInstance } from "../instance.ts";
 import type { CallOptions } from "./caller.ts";
@@ -29,6 +29,8 @@ const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"
 /** Another instance may do better: 502, 503, 504. */
 const failures: ReadonlySet<number> = new Set([502, 503, 504]);
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
+/** A body may pause for this long, as with Node's `fetch`, or for the call's timeout if that is longer. */
+const bodySilenceMs = 300_000;
 
 /** Only an agent with a timeout obeys a server's shorter `Keep-Alive: timeout`. Load balancers usually close after 60 s. */
 const keptConnections = new Agent({ keepAlive: true, timeout: 55_000 });
@@ -46,7 +48,14 @@ export function callOptionsOf(options: FetchOptions): CallOptions<Response> {
 export async function sendHttp(
   { id, host }: ServiceInstance,
   path: string,
-  { method = "GET", headers = {}, body, agent = keptConnections, signal: callerSignal }: FetchOptions,
+  {
+    method = "GET",
+    headers = {},
+    body,
+    agent = keptConnections,
+    signal: callerSignal,
+    timeoutMs = 0,
+  }: FetchOptions,
   dialTimeoutMs: number,
   signal: AbortSignal,
 ): Promise<Response> {
@@ -85,7 +94,19 @@ export async function sendHttp(
     });
     message.once("close", () => listening[Symbol.dispose]());
   }
+  limitSilence(message, Math.max(bodySilenceMs, timeoutMs), `${id} (${host})`);
   return toResponse(message);
+}
+
+function limitSilence(message: IncomingMessage, silenceMs: number, sender: string): void {
+  if (message.complete || silenceMs > timerMsMax) return;
+  message.setTimeout(silenceMs, () => {
+    if (message.complete) return;
+    // The reader holds the body up.
+    if (message.isPaused()) return void message.setTimeout(silenceMs);
+    const text = `${sender} sent no more of its response for ${silenceMs} ms`;
+    message.destroy(new ClientError("timeout", text, { outcome: "unknown", isTransient: true }));
+  });
 }
 
 function toResponse(message: IncomingMessage): Response {
@@ -102,11 +123,16 @@ function toResponse(message: IncomingMessage): Response {
 /** Makes `text()` and `json()` decompress the body. Its bytes stay as they were sent, for callers that decompress or forward them. */
 function withDecodedText(response: Response): Response {
   const coding = response.headers.get("content-encoding")?.toLowerCase() ?? "";
-  if (!["gzip", "x-gzip", "deflate", "br"].includes(coding)) return response;
+  if (!["gzip", "x-gzip", "deflate", "br", "zstd"].includes(coding)) return response;
   const text = async (): Promise<string> => {
     const bytes = await response.arrayBuffer();
-    const { brotliDecompress, unzip } = await import("node:zlib");
-    const decompress = coding === "br" ? promisify(brotliDecompress) : promisify(unzip);
+    const { brotliDecompress, unzip, zstdDecompress } = await import("node:zlib");
+    const decompress =
+      coding === "br"
+        ? promisify(brotliDecompress)
+        : coding === "zstd"
+          ? promisify(zstdDecompress)
+          : promisify(unzip);
     const plain = await decompress(bytes, { maxOutputLength: constants.MAX_STRING_LENGTH }).catch(
       (error: unknown) => {
         // The body is empty, or a proxy has decompressed it and kept the header.
