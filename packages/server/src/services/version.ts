@@ -1,6 +1,6 @@
 /**
- * The etcd version that this server reports. Clients choose features by it: Kubernetes uses KV.RangeStream from 3.7
- * on. It must be purely numeric, because Patroni parses it with `int()`.
+ * The etcd version that this server reports. Clients choose features by it. It must be purely numeric, because Patroni
+ * parses it with `int()`.
  */
 
 /** The etcd version that the server reports. */
