@@ -63,7 +63,7 @@ test("Temporal: a map rejects its values, unless a schema reads them back", asyn
   assert.equal(plain.size, 0);
   const validate = (value: unknown) => ({ value: Temporal.Instant.from(value as string) });
   const schema: StandardSchema<Temporal.Instant, Temporal.Instant> = {
-    "~standard": { version: 1, vendor: "test", validate },
+    "~standard": { version: 1, validate },
   };
   const typed = await client.map("typed", { schema });
   await typed.set("key", instant);

@@ -6,9 +6,12 @@
  */
 
 import { randomUUID } from "node:crypto";
+import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { checkInteger, checkText } from "../arguments.ts";
 import { explain } from "../coordination/errors.ts";
+import { ScheduleClock } from "../coordination/schedule/schedule-clock.ts";
 import { type Client, ClientError, compare, op } from "../index.ts";
 import { checkClient } from "./client-argument.ts";
 
@@ -22,7 +25,7 @@ export type RunCoordinatorOptions = {
 export type RunCoordinator = {
   /**
    * Claims a slot, and resolves to whether this replica runs it. `key` is the task's name, a colon and the slot's ISO time.
-   * @throws {ClientError} `no-quorum`; `failed-precondition` if clocks disagree or the task's key is damaged; `invalid`, `closed`
+   * @throws {ClientError} `no-quorum` or `busy`; `failed-precondition` if clocks disagree or the task's key is damaged; `invalid`, `closed`
    */
   shouldRun(key: string): Promise<boolean>;
 };
@@ -43,12 +46,31 @@ export function createRunCoordinator(client: Client, options: RunCoordinatorOpti
   warnOfUnknownOptions("createRunCoordinator", options, optionNames);
   const { timeoutMs } = options;
   const timeout = timeoutMs === undefined ? {} : { timeoutMs: checkInteger("timeoutMs", timeoutMs, 1) };
-  return { shouldRun: (key) => claim(client, key, timeout) };
+  const readStatus = () => client.rpc(maintenanceService.methods.status, StatusRequest.create(), timeout);
+  const clock = new ScheduleClock({ clock: systemClock, readStatus });
+  return { shouldRun: (key) => claim(client, clock, key, timeout) };
 }
 
-async function claim(client: Client, runKey: string, options: RunCoordinatorOptions): Promise<boolean> {
+async function claim(
+  client: Client,
+  clock: ScheduleClock,
+  runKey: string,
+  options: RunCoordinatorOptions,
+): Promise<boolean> {
   const { name, slot } = parseRunKey(runKey);
   const subject = `node-cron task "${name}"`;
+  await clock.check().catch((error: unknown) => {
+    throw explain(error, subject);
+  });
+  // The timer is node-cron's, so the slot cannot wait for the members' time.
+  if (clock.problem !== null)
+    throw new ClientError(
+      "failed-precondition",
+      `${subject} cannot claim ${slot}, because ${clock.problem}`,
+      {
+        remedy: "synchronize the clocks",
+      },
+    );
   const { prefix, replica } = client.coordination;
   const key = `${prefix}node-cron/${name}`;
   // The random part lets a repeated request recognise its own claim after a lost response.

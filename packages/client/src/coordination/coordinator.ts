@@ -3,6 +3,7 @@
  */
 
 import { inspect } from "node:util";
+import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { type FullClock, isError } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
@@ -19,6 +20,7 @@ import { AdditionBatcher } from "./addition-batcher.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
+import { ScheduleClock } from "./schedule/schedule-clock.ts";
 import { Shutdown } from "./shutdown.ts";
 
 /** Receives the errors of background work. */
@@ -57,6 +59,7 @@ export class Coordinator {
   readonly budget: HeapBudget;
   readonly dataBudget: HeapBudget;
   readonly clock: FullClock;
+  readonly scheduleClock: ScheduleClock;
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
@@ -94,6 +97,17 @@ export class Coordinator {
     this.budget = new HeapBudget(pool, caller.lifetime);
     this.dataBudget = new HeapBudget(pool, caller.lifetime, "data");
     this.clock = clock;
+    this.scheduleClock = new ScheduleClock({
+      clock,
+      readStatus: () => caller.unary(maintenanceService.methods.status, StatusRequest.create(), {}),
+      onAhead: (problem) => {
+        const text = `${problem}, so schedules use the members' time`;
+        this.report(
+          "schedules",
+          new ClientError("failed-precondition", text, { remedy: "synchronize the clocks" }),
+        );
+      },
+    });
     this.random = random;
     this.replica = coordination.replica;
   }

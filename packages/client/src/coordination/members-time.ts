@@ -9,8 +9,8 @@ import { busyError } from "./errors.ts";
 /** Milliseconds since 1970, or 0 if the members do not report their time, as etcd's do not. Throws ClientError. */
 export async function readMembersTimeMs(status: Promise<StatusResponse>, subject: string): Promise<number> {
   const { clusterTimeMs } = await status.catch((cause: unknown) => {
-    // etcd reserves the status for root.
-    if (toClientError(cause).code !== "permission-denied") throw cause;
+    // etcd reserves the status for root, and a proxy may lack it.
+    if (!["permission-denied", "unimplemented"].includes(toClientError(cause).code)) throw cause;
     return { clusterTimeMs: 0 };
   });
   if (clusterTimeMs === 1) throw busyError(`${subject} is waiting for the members' clocks`);

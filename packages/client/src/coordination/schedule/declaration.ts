@@ -59,7 +59,9 @@ export class Declaration implements ScheduleSource {
   private readonly subject: string;
   private readonly listing: Listing;
   private readonly withdrawn: Promise<void>;
-  private readonly declaredAtMs: number;
+  private readonly declaredAtMs: () => number;
+  /** What the candidate key declares. */
+  private readonly declared: Timing & { since: number };
   /** A removal after this revision applies to this declaration; 0 until it is known. */
   private declaredAt = 0;
   private overriding: ScheduleRules | null = null;
@@ -78,16 +80,16 @@ export class Declaration implements ScheduleSource {
     this.rules = deps.rules;
     this.hub = hub;
     this.subject = subject;
-    this.declaredAtMs = coordinator.wallMs();
+    this.declaredAtMs = coordinator.scheduleClock.mark();
     const { ttlSeconds } = settings;
     const { cron, timezone } = this.rules;
-    const declared = { cron, timezone, since: this.sinceMs(this.rules, false) };
+    this.declared = { cron, timezone, since: this.sinceMs(this.rules, false) };
     const listing = new Listing({
       coordinator,
       hub,
       prefix,
       ttlSeconds,
-      declared,
+      declared: this.declared,
       onLost: () => this.runner.wake(),
     });
     const remove = coordinator.shutdown.add("jobs", { subject, stop: () => this.stop() });
@@ -185,6 +187,7 @@ export class Declaration implements ScheduleSource {
     const [history] = await Promise.all([
       FinishedNames.of(coordinator).read(name, this.runner.closed),
       this.hub.sync(prefix),
+      coordinator.scheduleClock.check(),
     ]);
     if (history?.isStored === true)
       throw new ClientError(
@@ -197,6 +200,7 @@ export class Declaration implements ScheduleSource {
     if (history === null && dateOf(this.rules) !== null) throw FinishedNames.of(coordinator).denial();
     this.declaredAt ||= this.hub.revisionOf(prefix);
     this.history = history;
+    this.declared.since = this.sinceMs(this.rules, false);
   }
 
   rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null {
@@ -209,23 +213,25 @@ export class Declaration implements ScheduleSource {
     this.hadRecord ||= state !== null;
     const rules = this.rulesFor(state ?? {});
     if (state !== null && rules.isOverride === true) this.checkOverride(state, rules);
-    this.noteHealth(state !== null && (isFailing(state) || isHung(state, rules, coordinator.wallMs())));
+    this.noteHealth(
+      state !== null && (isFailing(state) || isHung(state, rules, coordinator.scheduleClock.nowMs())),
+    );
     return rules;
   }
 
   /** Only a new record may have a date that is past, by up to `graceMs`. Migration: release 0.6.0 did not remember the dates that it ran. */
   sinceMs(rules: ScheduleRules, isNew: boolean): number {
     const isDate = dateOf(rules) !== null;
-    if (!isNew) return isDate ? this.declaredAtMs - 1_000 : this.declaredAtMs;
+    if (!isNew) return isDate ? this.declaredAtMs() - 1_000 : this.declaredAtMs();
     const { finishedMs = 0, forgottenMs = 0 } = this.history ?? {};
-    const ownMs = isDate ? this.deps.coordinator.wallMs() - rules.graceMs : this.declaredAtMs;
+    const ownMs = isDate ? this.deps.coordinator.scheduleClock.nowMs() - rules.graceMs : this.declaredAtMs();
     return Math.max(ownMs, finishedMs, forgottenMs);
   }
 
   /** The record outlasts the time in which any replica would create it again. */
   keptMs(state: ScheduleState, { graceMs }: ScheduleRules): number {
     const declaredMs = dateOf(state.override?.declared ?? state) ?? 0;
-    return Math.max(0, declaredMs - this.deps.coordinator.wallMs()) + graceMs + clockAgreementMs;
+    return Math.max(0, declaredMs - this.deps.coordinator.scheduleClock.nowMs()) + graceMs + clockAgreementMs;
   }
 
   isOver(state: ScheduleState | null, rules: ScheduleRules): boolean {

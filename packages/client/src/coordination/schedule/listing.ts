@@ -115,7 +115,7 @@ export class Candidate {
     const order = Math.floor(coordinator.random() * 0x10000).toString(16);
     const id = `${order.padStart(4, "0")}-${use.lease.id.toString(16)}-${coordinator.nextNumber()}`;
     this.lease = use.lease;
-    this.sinceMs = coordinator.wallMs();
+    this.sinceMs = coordinator.scheduleClock.nowMs();
     this.deps = deps;
     this.use = use;
     this.name = scheduleKeys.candidates + id;

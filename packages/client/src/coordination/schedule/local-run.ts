@@ -130,7 +130,7 @@ export class LocalRun {
       // A job that returns after an abort may have left its work unfinished.
       status: isLate ? "failed" : reason === null ? status : "lost",
       detail: (isLate ? reason.message : detail).slice(0, detailLengthMax),
-      endedAt: coordinator.wallMs(),
+      endedAt: coordinator.scheduleClock.nowMs(),
       ...(result !== undefined && reason === null && { result }),
     };
     if (reason !== null && !isLate && reason.code !== "canceled") report(reason);
@@ -150,7 +150,7 @@ export class LocalRun {
         report(this.timeout);
         void this.giveUp(this.timeout);
       }, timeoutMs);
-    const nowMs = coordinator.wallMs();
+    const nowMs = coordinator.scheduleClock.nowMs();
     const nextMs = rules.overlap === "allow" ? null : rules.slots.next(nowMs);
     if (nextMs === null) return () => undefined;
     const remedy = "no later slot runs until it ends; set timeoutMs to limit runs";

@@ -48,7 +48,7 @@ export class RunQueue {
       if (turn === undefined) return;
       this.granted++;
       budget.add(runBytes);
-      turn.grantedMs = coordinator.wallMs();
+      turn.grantedMs = coordinator.scheduleClock.nowMs();
       turn.onGrant?.(turn);
     }
   }

@@ -72,7 +72,7 @@ export class ScheduleControl {
     const { coordinator } = this;
     let hadRuns = false;
     await this.record.update(false, (state) => {
-      const canceled = withCancel(state, coordinator.replica, coordinator.wallMs());
+      const canceled = withCancel(state, coordinator.replica, coordinator.scheduleClock.nowMs());
       hadRuns = canceled !== state || state.active.length > 0;
       return canceled;
     });
@@ -93,7 +93,12 @@ export class ScheduleControl {
       const declared = Declaration.running(coordinator, this.name).at(-1)?.pendingTiming(state) ?? null;
       const timing = readTiming(when, options.timezone, (declared ?? state).timezone);
       const slots = slotsOf(coordinator, timing);
-      const changed = withReschedule(record.subject, state, { timing, slots }, coordinator.wallMs());
+      const changed = withReschedule(
+        record.subject,
+        state,
+        { timing, slots },
+        coordinator.scheduleClock.nowMs(),
+      );
       return declared === null ? changed : { ...changed, override: { ...timing, declared } };
     });
   }
@@ -111,7 +116,7 @@ export class ScheduleControl {
         return { result: false };
       const { key, prefix: claims, marker } = removalOf(kind === "stored-schedule");
       const state = parseState(keys.get(key)?.text() ?? "");
-      const untilMs = state === null ? 0 : finishedUntil(state, coordinator.wallMs());
+      const untilMs = state === null ? 0 : finishedUntil(state, coordinator.scheduleClock.nowMs());
       const remember = await record.explained(
         FinishedNames.of(coordinator).remember(this.name, untilMs),
         false,

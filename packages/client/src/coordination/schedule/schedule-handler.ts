@@ -8,6 +8,7 @@
 import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, checkText } from "../../arguments.ts";
 import { retryDelayMs } from "../../backoff.ts";
+import { within } from "../../calls/within.ts";
 import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../fake-timers.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
@@ -200,7 +201,11 @@ export class ScheduleHandler implements AsyncDisposable {
         await wakeups.until(() => candidate.isListed || !candidate.lease.isHeld(), writeTimeoutMs);
       return;
     }
-    const nowMs = coordinator.wallMs();
+    if (coordinator.scheduleClock.isCheckDue) {
+      const options = { signal: this.closing.signal, timeoutMs: Number.POSITIVE_INFINITY };
+      return within(coordinator.caller, coordinator.scheduleClock.check(), "", options);
+    }
+    const nowMs = coordinator.scheduleClock.nowMs();
     this.queueDue(nowMs);
     await wakeups.until(hasNews, wallSleepMs(coordinator.clock, Math.min(sleepMsMax, this.wakeAtMs - nowMs)));
   }
@@ -250,7 +255,10 @@ export class ScheduleHandler implements AsyncDisposable {
       ownFailure: null,
     };
     entries.set(prefix, entry);
-    entry.doneMs = Math.min(coordinator.wallMs(), Math.max(entry.doneMs, doneUntil(state, this.settings)));
+    entry.doneMs = Math.min(
+      coordinator.scheduleClock.nowMs(),
+      Math.max(entry.doneMs, doneUntil(state, this.settings)),
+    );
     const dueAtMs = this.dueAt(prefix, state, stored);
     if (dueAtMs !== entry.dueAtMs) {
       this.queue.end(entry.turn);
@@ -266,7 +274,7 @@ export class ScheduleHandler implements AsyncDisposable {
       return run.lease !== null && (claim === undefined || claim.text() === this.listing.candidate?.value);
     });
     if (hasEnded || mustRetire(state, stored.lease)) return 0;
-    return claimableAt(state, this.settings, this.coordinator.wallMs());
+    return claimableAt(state, this.settings, this.coordinator.scheduleClock.nowMs());
   }
 
   /** Has the loop queue an entry when it is due. */
@@ -274,7 +282,7 @@ export class ScheduleHandler implements AsyncDisposable {
     const dueAtMs = this.entries.get(prefix)?.dueAtMs ?? Number.POSITIVE_INFINITY;
     this.due.delete(prefix);
     if (this.runners.has(prefix)) return;
-    if (dueAtMs <= this.coordinator.wallMs()) this.due.add(prefix);
+    if (dueAtMs <= this.coordinator.scheduleClock.nowMs()) this.due.add(prefix);
     else if (dueAtMs < this.wakeAtMs) this.wakeAtMs = dueAtMs;
     else return;
     this.wakeups.wake();
@@ -335,7 +343,7 @@ export class ScheduleHandler implements AsyncDisposable {
       },
       sinceMs: () => 0,
       keptMs: () => keptMs,
-      isOver: () => entry.dueAtMs > this.coordinator.wallMs(),
+      isOver: () => entry.dueAtMs > this.coordinator.scheduleClock.nowMs(),
       takeOver: (wakeAtMs, turn) => {
         if (turn !== null) entry.waitingSinceMs = turn.sinceMs;
         else {

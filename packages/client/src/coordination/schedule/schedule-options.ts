@@ -153,7 +153,7 @@ export function readTiming(when: ScheduleTime, timezone?: string, presentZone?: 
 /** Schedules with the same expression calculate each slot once. Throws ClientError `invalid`. */
 export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
   const { cron, timezone } = timing;
-  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs());
+  const create = (): Slots => new Slots(cron, timezone, coordinator.scheduleClock.nowMs());
   return dateOf(timing) === null
     ? coordinator.share(JSON.stringify(["slots", cron, timezone]), create)
     : create();

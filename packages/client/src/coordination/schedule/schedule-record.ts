@@ -125,14 +125,16 @@ export class ScheduleRecord {
       first ??= state;
       // A request since the first read is this call's own, whose response was lost, or serves as well.
       const isNewer = (state.request?.slot ?? 0) > (first.request?.slot ?? 0);
-      return isNewer ? state : withRequest(state, this.deps.coordinator.wallMs());
+      return isNewer ? state : withRequest(state, this.deps.coordinator.scheduleClock.nowMs());
     });
     return new Date(request?.slot ?? 0);
   }
 
   /** Implements `pause` and `resume`. */
   async setPaused(isPaused: boolean): Promise<void> {
-    await this.update(true, (state) => withPause(state, isPaused, this.deps.coordinator.wallMs()));
+    await this.update(true, (state) =>
+      withPause(state, isPaused, this.deps.coordinator.scheduleClock.nowMs()),
+    );
   }
 
   /** Changes the record, and resolves to the result. A `repeatable` write is sent again if its outcome is unknown. */
@@ -217,7 +219,10 @@ export class ScheduleRecord {
     const { coordinator, signal = coordinator.caller.lifetime } = this.deps;
     for (let conflicts = 0; deadline.leftMs() > 0; conflicts++) {
       if (conflicts > 1) await pause(coordinator.clock, retryDelayMs(1, coordinator.random), signal);
-      const outcome = await attempt(await find());
+      const found = await find();
+      if (coordinator.scheduleClock.isCheckDue)
+        await this.explained(coordinator.scheduleClock.check(), false);
+      const outcome = await attempt(found);
       if (outcome !== null) return outcome.result;
     }
     throw busyError(`${this.subject} could not be changed, because other replicas kept changing it`);

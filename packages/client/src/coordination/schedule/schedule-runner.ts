@@ -330,8 +330,12 @@ export class ScheduleRunner {
     this.announceWritten((run) => state?.history.some((each) => isDeepStrictEqual(each, run)) === true);
     this.reconcileRuns(state, rules);
     if (this.isDrained) return false;
+    if (coordinator.scheduleClock.isCheckDue) {
+      await this.untilClosed(coordinator.scheduleClock.check());
+      return true;
+    }
     if (!this.isBusy && source.isOver(state, rules)) return this.end();
-    const nowMs = coordinator.wallMs();
+    const nowMs = coordinator.scheduleClock.nowMs();
     const step = this.plan(state, rules, nowMs);
     if (step.state === state && !this.isBusy && source.takeOver(step.wakeAtMs, this.turn)) return this.end();
     const waitMs = this.waitBefore(step, state, rules);
@@ -566,7 +570,7 @@ export class ScheduleRunner {
       }
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
-      const startedAt = deps.coordinator.wallMs();
+      const startedAt = deps.coordinator.scheduleClock.nowMs();
       this.turns.set(runId(run), this.turn);
       this.turn = null;
       const local = new LocalRun(deps, run, {

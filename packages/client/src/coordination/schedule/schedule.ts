@@ -60,7 +60,7 @@ export class Schedule implements AsyncDisposable {
       .toReversed()
       .map((run) => ({ ...run, status: "running", endedAt: null, detail: "" }) as const);
     const [declaration = this.declaration] = Declaration.running(this.coordinator, this.name);
-    const own = nextAfter(state, declaration.rulesFor(state), this.coordinator.wallMs());
+    const own = nextAfter(state, declaration.rulesFor(state), this.coordinator.scheduleClock.nowMs());
     const next = nextSlotOf({ ...state, next: own });
     return {
       next: next === null ? null : new Date(next),

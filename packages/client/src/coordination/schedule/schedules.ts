@@ -118,8 +118,9 @@ export class Schedules {
     const timing = readTiming(when, options.timezone);
     const slots = slotsOf(coordinator, timing);
     // The time of the call, so that `new Date()` is not past after a slow read.
-    const nowMs = coordinator.wallMs();
+    const calledAtMs = coordinator.scheduleClock.mark();
     const attempt = async (found: Found) => {
+      const nowMs = calledAtMs();
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);
         if (before.handler !== handler) throw takenError(subject, before);
