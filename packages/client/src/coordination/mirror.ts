@@ -6,7 +6,10 @@
  *
  * That read scans every key. A large copy instead reads only the store's revision, and has the watch report that it has reached it.
  * It scans if the server's reports are not reliable, or do not arrive in time. It also scans in a new session of the watch, until it
- * finds the copy equal: that session may be with a restored store, whose changes at reused revisions the watch has skipped.
+ * finds the copy equal.
+ *
+ * Scans and events count only for the store that the copy came from. The copy is loaded again if a response reports a restore. etcd reports
+ * none, nor does a copied volume, so after a break of the watch's stream one read checks the store's history (`copy-history.ts`).
  *
  * The copy counts against the memory budget. If a later revision does not fit, the copy stays whole at the last one that did, and is
  * loaded again from time to time.
@@ -16,6 +19,7 @@ import { type Deadline, pause, setDeadline, withDeadline } from "@quorate/founda
 import { onAbort } from "../abort.ts";
 import { retryDelayMs } from "../backoff.ts";
 import { withinText } from "../calls/call-failure.ts";
+import type { CallOptions } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { waitTimeout, within } from "../calls/within.ts";
@@ -29,6 +33,7 @@ import { type Bytes, keyId, keyOfId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
 import type { Coordinator } from "./coordinator.ts";
+import { isInHistory, isSame } from "./copy-history.ts";
 import { KeySummary } from "./key-summary.ts";
 
 /** The new state of a key; `keyValue` is null if it was deleted. */
@@ -100,8 +105,12 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
   private readonly forgetClient: (() => void) | null = null;
-  /** Whether the watch that follows the present load must end at once. */
+  /** Whether only a load can make the copy current. */
   private isReloadDue = false;
+  /** The latest restore that was reported when the copy was loaded. */
+  private lostUntilMs = 0;
+  /** The `WatchHub.epoch` in which the copy was loaded, or found in the store's history. */
+  private checkedEpoch: number | null = null;
   private watch: Watch | null = null;
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
@@ -136,6 +145,13 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   private get isLarge(): boolean {
     return this.size >= this.coordinator.largeCopyKeysMin;
+  }
+
+  private get mayBeOfFormerStore(): boolean {
+    const { caller, watches } = this.coordinator;
+    return (
+      caller.lostUntilMs !== this.lostUntilMs || watches.epoch === null || watches.epoch !== this.checkedEpoch
+    );
   }
 
   /** See `Watch.session`. */
@@ -208,7 +224,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         ? this.probeTogether(leftMs, signal)
         : this.probe(leftMs, signal));
       if (storeRevision === null) return;
-      if (storeRevision >= revision) target = Math.min(target, storeRevision);
+      if (storeRevision >= revision && !this.isReloadDue) target = Math.min(target, storeRevision);
       const hasNews = (): boolean => this.revision !== revision || this.revision >= target;
       await this.until(hasNews, Math.min(syncRetryMs, leftMs), signal);
     }
@@ -238,16 +254,18 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   private async follow(): Promise<void> {
     const { clock, random, watches } = this.coordinator;
     for (let failures = 0; !this.signal.aborted;) {
-      this.isReloadDue = false;
       try {
         await this.update(() => this.load());
         const startRevision = this.revision + 1;
         this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
         // If this fails, a scan decides.
         if (this.isLarge) void this.checkFirstSession(this.watch).catch(() => undefined);
-        if (this.isReloadDue) this.watch.close();
+        if (this.isReloadDue || this.signal.aborted) this.watch.close();
         for await (const batch of this.watch) {
           failures = 0;
+          // During a break, what is left in the buffer is from the former stream.
+          const isResumed = watches.epoch !== null && this.mayBeOfFormerStore;
+          if (isResumed && !(await this.checkStore({ signal: this.signal }))) break;
           this.batches++;
           if (batch.kind === "progress") {
             this.takePosition(batch.revision);
@@ -267,6 +285,21 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         else await pause(clock, retryDelayMs(++failures, random), this.signal);
       }
     }
+  }
+
+  /** Resolves to whether the copy is of the store that responds now, and otherwise has it loaded again. Throws ClientError. */
+  private async checkStore(limits: CallOptions): Promise<boolean> {
+    const { coordinator, prefix, revision, entries, lostUntilMs } = this;
+    const { caller } = coordinator;
+    const { epoch } = coordinator.watches;
+    const extent = coordinator.hidesRestores && !this.isLarge ? "all" : "newest";
+    const isOfStore =
+      caller.lostUntilMs === lostUntilMs &&
+      (await isInHistory(rangeCall(caller, limits), { prefix, revision, entries }, extent)) &&
+      caller.lostUntilMs === lostUntilMs;
+    if (isOfStore) this.checkedEpoch = epoch;
+    else this.reload();
+    return isOfStore;
   }
 
   /** The first session skips no revision, so a count is all that a scan would add, and later changes do not disturb it. */
@@ -340,15 +373,17 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   }
 
   private async load(): Promise<void> {
-    const { caller, clock } = this.coordinator;
-    const startMs = clock.now();
+    const { caller, clock, watches } = this.coordinator;
+    const [startMs, epoch] = [clock.now(), watches.epoch];
     const changes: KeyChange[] = [];
     const missing = new Map(this.entries);
     const call = rangeCall(caller, { signal: this.signal });
     let revision = 0;
+    let lostUntilMs: number | undefined;
     let bytes = 0;
     for await (const page of rangePages(call, rangeRequest({ prefix: this.prefix }, {}), pageSize)) {
       revision ||= revisionOf(page.header);
+      lostUntilMs ??= caller.lostUntilMs;
       this.loadMs = clock.now() - startMs;
       for (const wire of page.kvs) {
         const keyValue = new KeyValue(wire);
@@ -364,11 +399,14 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     }
     for (const id of missing.keys()) changes.push({ key: keyOfId(id), keyValue: null });
     this.unconfirmed = [{ revision, startMs }];
-    await this.apply(changes, revision);
+    await this.apply(changes, revision, () => {
+      [this.isReloadDue, this.checkedEpoch, this.lostUntilMs] = [false, epoch, lostUntilMs ?? 0];
+    });
   }
 
-  private apply(changes: readonly KeyChange[], revision: number): Promise<void> {
+  private apply(changes: readonly KeyChange[], revision: number, onApplied?: () => void): Promise<void> {
     return this.store(changes, () => {
+      onApplied?.();
       this.tooLarge = null;
       this.revision = revision;
       this.options.afterChanges?.(changes);
@@ -472,7 +510,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     return false;
   }
 
-  /** Resolves to the store's revision, or to null if a restore has put it below the copy's. */
+  /** Resolves to the store's revision, or to null if it is below the copy's, as after a restore of etcd. */
   private async readRevision(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
     const { revision } = this;
     const call = rangeCall(this.coordinator.caller, { timeoutMs, signal });
@@ -489,11 +527,14 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
       .if(compare.modRevision({ prefix }).lessThan(revision + 1))
       .do(op.range({ prefix }, { countOnly: true }))
       .commit({ timeoutMs, signal });
-    if (result.revision < revision) {
-      // The store was restored from a backup.
-      this.reload();
-      return result.revision;
-    }
+    if (result.revision < revision) this.reload();
+    // After the scan, which may have waited through a restore.
+    if (!this.isReloadDue && this.mayBeOfFormerStore)
+      await this.checkStore({
+        timeoutMs: Math.max(1, startMs + timeoutMs - this.coordinator.clock.now()),
+        signal,
+      });
+    if (this.isReloadDue) return result.revision;
     // The result says nothing about a copy that has changed meanwhile.
     const isUnchanged = this.updates === updates && !this.isUpdating;
     const isEqual = isUnchanged && result.succeeded && result.results[0].count === size;
@@ -524,10 +565,4 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
     this.error = error;
     this.notify();
   }
-}
-
-/** After a restore, a revision may have been issued again for another value. */
-function isSame(known: KeyValue | KeySummary, { modRevision, value }: KeyValue): boolean {
-  if (known.modRevision !== modRevision) return false;
-  return known instanceof KeySummary ? known.hasValue(value) : Buffer.compare(known.value, value) === 0;
 }

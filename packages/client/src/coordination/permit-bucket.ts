@@ -49,6 +49,8 @@ export type Bucket = {
   waiting: Request[];
 };
 
+const noPermits = { available: 0, used: 0, owed: 0, excess: 0 } as const;
+
 /** The heap for a key's bucket. */
 export function bucketBytes(key: string): number {
   return 400 + 2 * key.length;
@@ -121,8 +123,12 @@ export function batchOf(
   return Math.min(untaken, Math.max(needed - available, inAdvance));
 }
 
-/** A response below the revision that was seen before its request comes from a restored store, whose numbers count from now on. */
+/** A response below the revision that was seen before its request comes from a store that issues revisions again, as a restored etcd does. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
-  if (revision < seenRevision)
-    Object.assign(bucket, { revision: 0, available: 0, used: 0, owed: 0, excess: 0, returnedRevision: 0 });
+  if (revision < seenRevision) Object.assign(bucket, noPermits, { revision: 0, returnedRevision: 0 });
+}
+
+/** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's permits. */
+export function noteOwnKey(bucket: Bucket, modRevision: number): void {
+  if (bucket.takenHere > 0 && modRevision < bucket.ownRevision) Object.assign(bucket, noPermits);
 }

@@ -29,6 +29,7 @@ import {
   bucketBytes,
   giveUp,
   newBucket,
+  noteOwnKey,
   noteRestore,
   type RateLimitResult,
   remainingOf,
@@ -443,13 +444,15 @@ export class PermitPool {
       if (take === undefined || !("succeeded" in take) || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
       const own = this.prefixOf(bucket) + this.taker;
+      const { keyValues } = take.succeeded ? take.results[1] : take.results[0];
+      const ownKey = keyValues.find((keyValue) => keyValue.keyText() === own);
+      if (!take.succeeded) noteOwnKey(bucket, ownKey?.modRevision ?? 0);
       bucket.taken = 0;
       bucket.takenHere = 0;
-      for (const keyValue of (take.succeeded ? take.results[1] : take.results[0]).keyValues) {
+      for (const keyValue of keyValues) {
         const taken = this.readTaken(keyValue.text());
         bucket.taken += taken;
-        if (keyValue.keyText() === own)
-          [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
+        if (keyValue === ownKey) [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
       }
       // A return whose comparison has failed may have happened earlier, so it is not repeated.
       bucket.excess = 0;
@@ -654,7 +657,11 @@ export class PermitPool {
         onCompacted: "restart",
         signal: ended.signal,
       } as const;
-      for await (const event of new Watch(this.coordinator.watches, options).events()) this.notice(event);
+      for await (const { kind, events } of new Watch(this.coordinator.watches, options)) {
+        // A restore shows as a gap. The next transaction registers this limiter again, and reads the others.
+        if (kind === "gap") this.registeredLease = 0n;
+        for (const event of events) this.notice(event);
+      }
     } catch {
       // The next transaction starts another watch. A missed notice only keeps a key limited until its window ends.
     }

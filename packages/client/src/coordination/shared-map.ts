@@ -210,7 +210,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /**
    * Writes an entry. When the call resolves, the write is durable, and the local copy has it unless the map is stale. Writes of one
    * key take effect in the order of the calls. A value that JSON cannot represent, such as a `Map` or `NaN`, is rejected. So is a
-   * `Date`, unless the map has a schema, which gets its ISO text. Throws ClientError `invalid`, `too-large`, `busy`, `closed` or `no-quorum`.
+   * `Date` or a `Temporal` value, unless the map has a schema, which gets its ISO text. Throws ClientError `invalid`, `too-large`, `busy`, `closed` or `no-quorum`.
    */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.writeValue(key, async (storeKey, reservation) => {
@@ -332,14 +332,16 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     const storeKey = this.prefix + checkText(`a key of ${this.subject}`, key, keyLengthMax);
     const { mirror } = this;
     if (mirror.signal.aborted) throw new ClientError("closed", `${this.subject} is closed`);
+    const seenRevision = mirror.revision;
     const revision = await perform(storeKey).catch((error: unknown) => {
       throw error instanceof ClientError ? explain(error, this.subject, { isWrite: true }) : error;
     });
     // The write has succeeded, so a cache that cannot follow is no error. It has become stale by then.
-    if (revision !== null) {
-      this.coordinator.history.noteWrite(storeKey, revision);
+    if (revision !== null) this.coordinator.history.noteWrite(storeKey, revision);
+    // After a restore of etcd, the copy can be ahead of a write that it lacks.
+    if (revision !== null && revision >= seenRevision)
       await mirror.until(() => mirror.revision >= revision || mirror.tooLarge !== null, this.staleAfterMs);
-    } else if (mirror.tooLarge === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
+    else if (mirror.tooLarge === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
   }
 
   private ttlOf(call: string, options: MapWriteOptions): number | undefined {

@@ -44,6 +44,7 @@ export class WatchHub {
   private isConnecting = false;
   /** Consecutive streams that ended without a response. */
   private failures = 0;
+  private resumptions = 0;
   /** Consecutive tokens that were rejected. */
   private refusals = 0;
   private token = "";
@@ -63,6 +64,11 @@ export class WatchHub {
     this.caller = caller;
     this.followsNewCluster = followsNewCluster;
     conceal(this, "token");
+  }
+
+  /** A number that changes with each break of the stream, and so with each restore of the store; null during a break. @internal */
+  get epoch(): number | null {
+    return this.failures > 0 ? null : this.resumptions;
   }
 
   /** Starts a watch. */
@@ -227,6 +233,7 @@ export class WatchHub {
   }
 
   private onAlive(endpoint: Endpoint): void {
+    if (this.failures > 0) this.resumptions++;
     this.failures = 0;
     this.trouble = null;
     this.caller.balancer.succeeded(endpoint);
@@ -255,8 +262,8 @@ export class WatchHub {
   }
 
   /**
-   * Ends a watch that has seen a later revision than the cluster has. The member may only lag, so a linearizable read decides. A new or
-   * restored cluster can have the same ID, and the watch would skip its events.
+   * Ends a watch that has seen a later revision than the cluster has. The member may only lag, so a linearizable read decides. A new
+   * cluster or a restored etcd can have the same ID, and the watch would skip its events. A restore that skips revisions reports them as compacted.
    */
   private async checkHistory(subscription: Subscription): Promise<void> {
     const { seenRevision, options } = subscription;

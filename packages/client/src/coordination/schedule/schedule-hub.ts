@@ -156,7 +156,7 @@ export class ScheduleHub {
         // Also called for the close, which in a closed client precedes the constructor's return.
         const current = this.mirrors.get(scope);
         if (current === undefined) return;
-        // The revision falls when the store is restored.
+        // A restore reports its changes like any others. One of etcd also lowers the revision, which declarations keep.
         const isNews = revision === 0 || current.revision < revision;
         revision = current.revision;
         if (!isNews) return;
