@@ -31,7 +31,7 @@ export class Liveness {
   private readonly deps: LivenessDeps;
   private readonly lost = new Set<NodeId>();
   private readonly asking = new Set<NodeId>();
-  /** The time until which an unreachable member counts as alive, because another member reaches it. */
+  /** The time until which an unreachable member counts as alive, because it is new or another member reaches it. */
   private readonly vouchedUntilMs = new Map<NodeId, number>();
   private readonly startedAtMs: number;
   /** The cluster's other members, as of the last tick. */
@@ -72,9 +72,12 @@ export class Liveness {
 
   /** To be called often. */
   tick(): void {
-    const { links, clock } = this.deps;
+    const { links, clock, timing } = this.deps;
+    const known = this.peers;
     this.peers = new Set(links.peers());
     for (const peer of this.peers) {
+      // A new member needs a moment for its links. Meanwhile every member would ask all others about it.
+      if (!known.has(peer)) this.vouchedUntilMs.set(peer, clock.now() + timing.suspicionMs);
       if (this.isHeard(peer)) this.noteIncarnation(peer);
       else if (!this.lost.has(peer) && (this.vouchedUntilMs.get(peer) ?? 0) <= clock.now())
         void this.doubt(peer);
