@@ -143,8 +143,10 @@ type RosterState = {
 };
 
 const versionsKeptMax = 1000;
-/** Temporary members change with every deploy. */
-const versionsKeptWithTemporaries = 200;
+/** What is kept beside temporary members, which change with every deploy, and in the largest clusters. */
+const versionsKeptMin = 200;
+/** Each configuration lists all members, and each change makes every member write the whole history. So a large cluster keeps fewer. */
+const historyEntriesMax = 7000;
 /** With an autopilot, older removed IDs are forgotten; see {@link Roster.provesRemoval}. */
 const removedKeptMax = 256;
 
@@ -252,10 +254,9 @@ export class Roster {
       proposedAtMs: context?.atMs ?? 0,
     });
     const hasTemporaries = this.list().some(({ placement }) => placement?.isTemporary === true);
-    this.versions.splice(
-      0,
-      this.versions.length - (hasTemporaries ? versionsKeptWithTemporaries : versionsKeptMax),
-    );
+    const fitting = hasTemporaries ? 0 : Math.floor(historyEntriesMax / this.members.size);
+    const kept = Math.min(versionsKeptMax, Math.max(versionsKeptMin, fitting));
+    this.versions.splice(0, this.versions.length - kept);
   }
 
   /**
