@@ -20,7 +20,6 @@ import type {
   AutopilotState,
   Candidate,
   ClientWhen,
-  ConfigVersion,
   Departure,
   MemberInfo,
   NewMember,
@@ -40,6 +39,7 @@ import {
   wantsTemporaryMember,
 } from "./decide.ts";
 import { FailureHistory } from "./failure-history.ts";
+import { PastVoters } from "./past-voters.ts";
 
 export type AutopilotDeps = {
   readonly engine: Engine;
@@ -76,6 +76,7 @@ export class Autopilot {
   /** When each member was last seen with a full volume. */
   private readonly fullAtMs = new Map<NodeId, number>();
   private readonly failures = new Map<NodeId, FailureHistory>();
+  private readonly pastVoters = new PastVoters();
   /** The clock of `failures`. It runs only while there is a leader, because nobody can make progress without one. */
   private ledMs = 0;
   /** The members that were seen stopping, each with the incarnation that was connected then. */
@@ -320,7 +321,7 @@ export class Autopilot {
         // A member that cannot use the archive keeps its vote, but is nobody's first choice.
         failingMs: failingMs ?? (archiveRole === "unable" ? 0 : null),
         isNeededAsLeader: archiveRole === "needed",
-        hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
+        hasVoted: isVoter || this.pastVoters.includes(roster.history(), member),
         link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",
         addedMs: isHeard || id === self ? 0 : this.addedMs(id),
         healthyMs: isCaughtUp && !isUnfit ? aliveMs : null,
@@ -519,9 +520,4 @@ export class Autopilot {
 
 function labelOf({ id, name, placement }: MemberInfo): string {
   return name || `${placement?.formerName === undefined ? "member" : "the former ID"} ${id.toString(16)}`;
-}
-
-/** A replica that was removed at its exit returns with a new ID, and keeps its name. */
-function hadVote({ config, members }: ConfigVersion, { id, name }: MemberInfo): boolean {
-  return members.some((one) => (one.id === id || one.name === name) && config.voters.includes(one.id));
 }

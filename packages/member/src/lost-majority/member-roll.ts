@@ -46,6 +46,7 @@ export function rollOf(roster: Roster, names: string | undefined, isSuccessor: b
         (isNamed && version?.config.learners.includes(one.id) === true));
     return { ...one, loss: loss === "address" && isCovered ? "name" : loss } as const;
   });
+  const current = new Set(addressesOf(members));
   return {
     ...{ version, members, left: leaversOf(roster) },
     terms: roster.autopilot?.isPaused === true ? undefined : termsOf(members),
@@ -53,7 +54,7 @@ export function rollOf(roster: Roster, names: string | undefined, isSuccessor: b
     vacated: new Set(
       history
         .flatMap((one) => addressesOf(one.members.filter(({ id }) => roster.get(id) !== undefined)))
-        .filter((address) => !addressesOf(members).includes(address)),
+        .filter((address) => !current.has(address)),
     ),
     givenUp: givenUpIn(isSuccessor ? history : []),
   };
