@@ -141,6 +141,8 @@ export type Transport = {
    * and no link is closed for silence, because the member ends its rest first. @internal
    */
   rest(timers: Pick<Clock, "setTimer"> | null): void;
+  /** Pings these peers, and no others, as seldom as during a rest. The member takes a silent peer out of the set. @internal */
+  quieten?(peers: ReadonlySet<NodeId>): void;
   /** Partitions this member from its peers in both directions, or reconnects it. */
   isolate(on: boolean): void;
   /**

@@ -14,7 +14,13 @@ import {
   withoutLeavers,
 } from "../discovery/affiliation.ts";
 import { membersAmong, type Poll } from "../discovery/discovery.ts";
-import type { MemberStatusResponse, Scope, Status, StatusQuestion } from "../discovery/messages.ts";
+import {
+  type MemberStatusResponse,
+  membersMax,
+  type Scope,
+  type Status,
+  type StatusQuestion,
+} from "../discovery/messages.ts";
 import { exclusion } from "../life-cycle/decide.ts";
 import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
@@ -58,6 +64,11 @@ export class IdentityGuard {
   private readonly claims: ClaimWatch;
   private readonly removal: RemovalWatch;
   private readonly rivals: RivalWatch;
+  /** The dialers that this standby has rejected without a search. */
+  private readonly awaited = new Map<
+    NodeId,
+    { readonly addresses: readonly string[]; readonly sinceMs: number }
+  >();
   private recovery: MemberRecovery | null = null;
   /** Null before the start and after the close. */
   private readState: (() => GuardedState) | null = null;
@@ -119,6 +130,7 @@ export class IdentityGuard {
       this.leaderAtMs = nowMs;
       this.hasHadLeader = true;
     }
+    this.checkAwaited(state, nowMs);
     const pauseMs = this.choosePause(hasLeader, nowMs - this.leaderAtMs);
     if (this.isSearching || (this.haste !== "now" && nowMs - claims.searchedAtMs < pauseMs)) return null;
     // A static member searches only when a peer rejects it as removed, or before it leads alone.
@@ -150,13 +162,13 @@ export class IdentityGuard {
     return membersAmong(responses).some((one) => one.incarnation === incarnation);
   }
 
-  /** Whether discovery has found this member at these addresses. If not, a search follows. A string says why it cannot tell. */
+  /** Whether discovery has found this member at these addresses. If not, a search or the log will show it. A string says why it cannot tell. */
   isExpected(peer: NodeId, addresses: readonly string[]): boolean | string {
     const { id, life, discovery, isNew } = this.deps;
     if (life.settings.isStatic) return true;
     if (this.members.some(({ node }) => node.id === peer && node.addresses.join() === addresses.join()))
       return true;
-    this.hurry("soon");
+    if (!this.awaitsLog(peer, addresses)) this.hurry("soon");
     const state = this.readState?.();
     if (state !== undefined && this.claims.isAlone(state)) {
       discovery.mention(addresses.filter(isAddress));
@@ -231,7 +243,9 @@ export class IdentityGuard {
         : `a process at ${event.advertised?.join(", ")} is kept out`;
       this.log.report(`${who}: ${text}. ${remedy}`, lastingMs);
     }
-    if (isRejection || (cause === "identity" && isDialer)) this.hurry("soon");
+    // A new member gets the member list from the leader, so the standbys need not introduce themselves.
+    const isPassing = event.code === "undecided" && this.isLedStandby;
+    if (isRejection || (cause === "identity" && isDialer && !isPassing)) this.hurry("soon");
     this.isRefusalTaken = isMisdirected || isRejection || cause === "identity" || cause === "notNow";
     return this.isRefusalTaken;
   }
@@ -252,6 +266,34 @@ export class IdentityGuard {
       const isSudden = clock.now() - heardAtMs < suddenMs;
       if (isSudden && event.cause === "closed") ended.add(event.peer);
       else if (event.cause === "silent") ended.delete(event.peer);
+    }
+  }
+
+  private get isLedStandby(): boolean {
+    const state = this.readState?.();
+    return state?.hasLeader === true && !state.roster.history().at(-1)?.config.voters.includes(this.deps.id);
+  }
+
+  /**
+   * A standby with a leader learns of a new or moved member from the log, usually a moment after that one has dialed it. If every
+   * member searched instead, one join would cost a handshake for each pair of members.
+   */
+  private awaitsLog(peer: NodeId, addresses: readonly string[]): boolean {
+    const { awaited } = this;
+    const { clock } = this.deps;
+    if (!this.isLedStandby) return false;
+    if (!awaited.has(peer) && awaited.size < membersMax)
+      awaited.set(peer, { addresses, sinceMs: clock.now() });
+    return awaited.has(peer);
+  }
+
+  /** Searches after all if the log has not brought an awaited member in time. */
+  private checkAwaited({ roster, hasLeader }: OwnState, nowMs: number): void {
+    for (const [peer, { addresses, sinceMs }] of this.awaited) {
+      const isListed = roster.get(peer)?.addresses.some((one) => addresses.includes(one)) === true;
+      if (!isListed && hasLeader && nowMs - sinceMs < lastingMs) continue;
+      this.awaited.delete(peer);
+      if (!isListed) this.hurry("soon");
     }
   }
 

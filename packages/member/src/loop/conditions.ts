@@ -355,9 +355,9 @@ export class Conditions {
       if (stats === null) continue;
       const { srttMs, rttvarMs } = stats;
       const lastHeardAtMs =
-        stats.lastHeardAtMs === null ? null : rest.silentSinceMs(stats.lastHeardAtMs, nowMs);
+        stats.lastHeardAtMs === null ? null : rest.silentSinceMs(stats.lastHeardAtMs, nowMs, peer);
       this.checkClock(peer, stats);
-      if (srttMs !== null && rttvarMs !== null) links.push({ srttMs, rttvarMs });
+      if (srttMs !== null && rttvarMs !== null && !rest.isQuiet(peer)) links.push({ srttMs, rttvarMs });
       const { change, probe } = this.detector.observe(peer, { lastHeardAtMs, srttMs, rttvarMs }, nowMs);
       if (this.health(peer) !== "alive") this.peersDueAtMs = nowMs;
       if (change !== null) {
@@ -373,7 +373,19 @@ export class Conditions {
       // The response's content is irrelevant: its arrival shows in the link statistics.
       if (probe) transport.request(peer, requestKind.probe, new Uint8Array(0)).catch(() => undefined);
     }
+    rest.quieten(this.findFellowLearners(), nowMs);
     return links;
+  }
+
+  /**
+   * The living learners, if this member is one and has a leader. No election depends on the links between them, and their number
+   * grows with the square of the cluster's size.
+   */
+  private findFellowLearners(): ReadonlySet<NodeId> {
+    const { id, node } = this.loop;
+    const { learners } = node.config;
+    if (node.lead === none || !learners.includes(id)) return new Set();
+    return new Set(learners.filter((peer) => peer !== id && this.health(peer) === "alive"));
   }
 
   private checkClock(peer: NodeId, { clockOffsetMs, clockUncertaintyMs }: PeerStats): void {

@@ -63,7 +63,9 @@ export type LoopContext = Environment & {
   readonly keptAfterIndex: number;
   /** See `rest.ts`. */
   readonly rest: {
-    silentSinceMs(heardAtMs: number, nowMs: number): number;
+    silentSinceMs(heardAtMs: number, nowMs: number, peer?: NodeId): number;
+    quieten(peers: ReadonlySet<NodeId>, nowMs: number): void;
+    isQuiet(peer: NodeId): boolean;
     noteRead(): void;
     end(): void;
   };

@@ -4,6 +4,7 @@
  */
 
 import type { CancelTimer } from "@quorate/foundation";
+import { type NodeId, none } from "@quorate/raft";
 import { restMs, tickMs } from "../timing.ts";
 import type { LoopContext } from "./context.ts";
 
@@ -11,6 +12,8 @@ import type { LoopContext } from "./context.ts";
 const requestsMax = 25;
 /** The transport's limit on the silence of a working link at rest. */
 const excusedMsMax = 1500;
+/** Longer than any silence that the failure detector tolerates. */
+const quietKeptMs = 60_000;
 
 /** What the loop is doing. */
 export type Activity = {
@@ -32,6 +35,9 @@ export class Rest {
   private readonly isEnabled: boolean;
   private readonly timers = new Set<HeldTimer>();
   private endedAtMs = Number.NEGATIVE_INFINITY;
+  private quiet: ReadonlySet<NodeId> = new Set();
+  /** When each link has ceased to be quiet. */
+  private readonly quietUntilMs = new Map<NodeId, number>();
   /** The result of the latest {@link poll}. */
   private isCalm = false;
   /** The requests since `countedAtMs`, and whether the interval before had too many. */
@@ -64,9 +70,26 @@ export class Rest {
   }
 
   /** From when the silence of a peer counts that was last heard at `heardAtMs`. A rest excuses some of it. */
-  silentSinceMs(heardAtMs: number, nowMs: number): number {
-    const restedAtMs = this.isResting ? nowMs : this.endedAtMs;
+  silentSinceMs(heardAtMs: number, nowMs: number, peer: NodeId = none): number {
+    const restedAtMs =
+      this.isResting || this.isQuiet(peer)
+        ? nowMs
+        : Math.max(this.endedAtMs, this.quietUntilMs.get(peer) ?? Number.NEGATIVE_INFINITY);
     return Math.max(heardAtMs, Math.min(restedAtMs, heardAtMs + excusedMsMax));
+  }
+
+  /** Keeps the links to these peers, and no others, at the pace of a rest while this member is awake. */
+  quieten(peers: ReadonlySet<NodeId>, nowMs: number): void {
+    const { quietUntilMs } = this;
+    if (!this.isEnabled) return;
+    for (const [peer, untilMs] of quietUntilMs) if (nowMs - untilMs > quietKeptMs) quietUntilMs.delete(peer);
+    for (const peer of this.quiet) if (!peers.has(peer)) quietUntilMs.set(peer, nowMs);
+    this.quiet = peers;
+    this.loop.transport.quieten?.(peers);
+  }
+
+  isQuiet(peer: NodeId): boolean {
+    return this.quiet.has(peer);
   }
 
   /** Counts a request for a read index. */

@@ -38,6 +38,8 @@ export class TcpNetwork {
   readonly route: Route;
   /** Writes so far. */
   writes = 0;
+  /** Dials so far. Between real members, each costs a TLS handshake. */
+  dials = 0;
   /** Further IP addresses, each with the first address of its machine. A process that listens on one is reached only there. */
   readonly aliases = new Map<string, string>();
   /** Whether a process's death closes its connections as Linux does, in place of a reset or silence. */
@@ -94,6 +96,7 @@ export class TcpNetwork {
   }
 
   private connect(process: TcpProcess, remoteIp: string, remotePort: number): End {
+    this.dials++;
     const localPort = this.nextPort++;
     const client = this.open(process, { localPort, remoteIp, remotePort }, false);
     client.outbound.send(() => {

@@ -56,6 +56,8 @@ export class Peer {
   readonly id: NodeId;
   /** Whether the peer was admitted without being configured. It is removed when its last connection closes. */
   isProvisional: boolean;
+  /** Whether the peer is pinged at the pace of a rest. */
+  isQuiet = false;
   snapshot: SnapshotSender | null = null;
   /** The addresses to dial. */
   addresses: readonly string[] = nobody;
@@ -249,8 +251,11 @@ export class Peer {
     }
     const urgent = this.links[0].connection;
     if (urgent?.isWritable !== true) return;
-    if (this.pings.takesPing(nowMs, this.spokeAtMs)) this.ping(urgent, nowMs);
-    // No echo is outstanding, so the peer is not silent.
+    const takesPing = this.isQuiet
+      ? this.pings.takesPingAtRest(nowMs, later(this.spokeAtMs, this.answeredAtMs))
+      : this.pings.takesPing(nowMs, this.spokeAtMs);
+    if (takesPing) this.ping(urgent, nowMs);
+    // No echo is outstanding, or the member watches the quiet peer itself.
     else urgent.heardAtMs = nowMs;
   }
 

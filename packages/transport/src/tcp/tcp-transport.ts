@@ -302,6 +302,11 @@ export class TcpTransport implements Transport {
     if (!this.closed) this.tick();
   }
 
+  /** @internal */
+  quieten(peers: ReadonlySet<NodeId>): void {
+    for (const peer of this.peersById.values()) peer.isQuiet = peers.has(peer.id);
+  }
+
   isolate(on: boolean): void {
     if (this.isolated === on || this.closed) return;
     this.isolated = on;
