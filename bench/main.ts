@@ -47,6 +47,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     raft: ["the Raft core without I/O", null],
     registry: ["the service registry", "[--instances LIST] [--watchers N] [--per-service N] [--seconds N]"],
+    replicas: [
+      "what a join costs as a cluster of replicas with disks grows",
+      "[--replicas N] [--at-once] [--build DIR]",
+    ],
     rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
     scrub: ["the CPU time of the background scan for damage", ""],
     sim: ["the simulator's speed", null],
