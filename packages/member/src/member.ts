@@ -267,11 +267,18 @@ export class Member<Result> {
     await this.engine.read(() => this.engine.checkFence(), "round", timeoutMs);
   }
 
-  /** The committed commands after an index that are not completely applied here. @internal */
-  *unappliedCommands(afterIndex: number): Generator<{ readonly index: number; readonly data: Uint8Array }> {
+  /** The committed commands, or all appended ones, after an index that are not completely applied here. @internal */
+  *unappliedCommands(
+    afterIndex: number,
+    extent: "committed" | "appended" = "committed",
+  ): Generator<{ readonly index: number; readonly data: Uint8Array }> {
     const { node, replica, limits } = this.engine;
-    for (let next = Math.max(afterIndex, replica.applied) + 1; next <= node.commit;) {
-      const entries = node.committedEntries(next, limits.messageBytesMax);
+    const isAll = extent === "appended";
+    for (
+      let next = Math.max(afterIndex, replica.applied) + 1;
+      next <= (isAll ? node.lastIndex : node.commit);
+    ) {
+      const entries = node[isAll ? "appendedEntries" : "committedEntries"](next, limits.messageBytesMax);
       // Only a follower can lack them, while it installs a snapshot.
       if (entries.length === 0) return;
       for (const { type, data, index } of entries) {

@@ -345,6 +345,12 @@ export class RawNode {
     return entries === "compacted" ? [] : entries;
   }
 
+  /** Like {@link committedEntries}, up to the end of the log. @internal */
+  appendedEntries(lo: number, maxBytes: number): readonly Entry[] {
+    const entries = this.raft.log.slice(lo, this.lastIndex + 1, maxBytes);
+    return entries === "compacted" ? [] : entries;
+  }
+
   /** Leader: whether a membership change would be rejected now, because an earlier one may not be applied yet. */
   get isChangePending(): boolean {
     return this.raft.isChangePending;

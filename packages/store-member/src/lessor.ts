@@ -15,6 +15,7 @@
  * - A renewal does not wait for other clients' writes to be applied. It waits only if its own lease's grant or revocation is
  *   committed and not applied yet, or if its checkpoint must be cleared.
  * - A lease is not renewed while the log may hold a checkpoint of it.
+ * - No checkpoint is appended behind an unapplied grant or revocation of its ID, because it could shorten the next lease with that ID.
  */
 
 import { type Clock, pause } from "@quorate/foundation";
@@ -396,14 +397,16 @@ export class Lessor {
 
   private async proposeCheckpoints(ids: readonly bigint[], term: number): Promise<void> {
     if (this.term !== term) return;
-    this.findChanging();
+    // The checkpoint is appended at once, behind all of these.
+    const earlier = this.deps.member.unappliedCommands(0, "appended");
+    const changing = new Set(Array.from(earlier, ({ data }) => leaseChangedBy(data)));
     const checkpoints = [];
     for (const id of ids) {
       const deadlineMs = this.deadlines.get(id);
       // The checkpoint of a lease that is being renewed would have to be cleared at once, without the renewal knowing.
       if (deadlineMs === undefined || this.waiting.has(id) || this.clearing.has(id)) continue;
       // The ID may belong to a new lease by the time that the checkpoint is applied.
-      if (this.revoking.has(id) || this.changing.has(id)) continue;
+      if (this.revoking.has(id) || changing.has(id)) continue;
       this.checkpointed.add(id);
       const remainingTtlSeconds = Math.max(1, Math.ceil((deadlineMs - this.deps.clock.now()) / 1000));
       checkpoints.push({ id, remainingTtlSeconds });

@@ -52,3 +52,21 @@ test("a renewal clears the checkpoint of an earlier leader, so that the next one
   await all.cluster.advance(25_000);
   assert.ok((all.removedAtMs(id) ?? 0) >= sentMs + 20_000);
 });
+
+test("a checkpoint of a lease does not shorten the next lease with its ID, although the leader crashes", async () => {
+  const all = await StoreCluster.started();
+  const lead = await all.cluster.leader();
+  const leader = all.on(lead);
+  const id = await all.grant(leader, 5);
+  // The followers store the entries, but the leader does not learn that.
+  all.cluster.loses = ({ to }) => to === lead.id;
+  const calls: Promise<unknown>[] = [leader.execute({ kind: "lease-revoke", id }), leader.grantLease(id, 60)];
+  await all.cluster.advance(20);
+  calls.push(leader.checkpointLeases());
+  void Promise.allSettled(calls);
+  await all.cluster.advance(50);
+  const [next = assert.fail()] = all.cluster.followers();
+  lead.kill();
+  await all.cluster.advance(30_000);
+  assert.equal(all.on(next).store.leases.lease(id)?.ttlSeconds, 60);
+});
