@@ -108,9 +108,9 @@ async function useDashboard(browser: Browser, { run }: Member): Promise<void> {
 }
 
 /** Logs out, and waits until the cluster has confirmed it. */
-async function logOut(browser: Browser, confirmation = /^$/): Promise<void> {
+async function logOut(browser: Browser): Promise<void> {
   await browser.press(/^Log out root$/);
-  await browser.sees(confirmation, ".logout");
+  await browser.sees(/^$/, ".logout");
 }
 
 /** A browser that trusts a CA, and presents a client certificate, if it gets one, without asking. */
@@ -239,7 +239,7 @@ describe("access to the dashboard", { skip: noChromium, timeout: 400_000 }, () =
     const headers = { authorization: await storedToken() };
     const status = async () => (await fetch(`${member.url}/dashboard/cluster`, { headers })).status;
     assert.equal(await status(), 200);
-    await logOut(browser, /The login has ended[^]*JWT/);
+    await logOut(browser);
     assert.equal(await status(), 401);
   });
 

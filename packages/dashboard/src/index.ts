@@ -14,7 +14,6 @@ export type {
   LimitView,
   LinkView,
   LockKeysView,
-  LogoutView,
   LostLeaderView,
   MemberView,
   PageName,

@@ -217,12 +217,6 @@ export type LockKeysView = {
   readonly isComplete: boolean;
 };
 
-/** The response of `/dashboard/logout`. */
-export type LogoutView = {
-  /** A member that restarts accepts a signed token again, until it expires. */
-  readonly isSigned: boolean;
-};
-
 /** The request header with the token of `quorate dashboard`. `authorization` is taken by the cluster's own login. */
 export const portTokenHeader = "quorate-dashboard-token";
 /** What precedes that token in the address. A browser sends a fragment to no server, not even in `Referer`. */

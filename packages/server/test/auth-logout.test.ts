@@ -66,6 +66,29 @@ describe("a logout", () => {
     assert.equal(await absent.failure(range, { key }, rita), invalid);
   });
 
+  it("ends the token's watch on a member that catches up by a snapshot", async () => {
+    const limits = { snapshotEntries: 5, catchUpEntries: 1, catchUpBytes: 200, laggardBytesMax: 400 };
+    const kit = await authKit({ names, store: { limits } });
+    const { leader } = kit;
+    const absent = kit.followers[0] ?? assert.fail();
+    const [rita, root] = [await loginAs(absent, "rita"), await loginAs(leader, "root")];
+    const watch = absent.stream(watchService.methods.watch, rita).send(create({ key }));
+    assert.equal((await kit.take(watch))[0]?.canceled, false);
+    await kit.time.advance(1000);
+    const kinds: string[] = [];
+    absent.storeMember.auth.subscribe(({ kind }) => kinds.push(kind));
+    kit.cutOff(absent);
+    await logOut(kit, leader, rita);
+    for (let count = 0; count < 60; count++) {
+      await leader.call(kvService.methods.put, { key: bytesOf("z") }, root);
+      await kit.time.advance(100);
+    }
+    kit.heal();
+    await kit.until(() => kinds.length > 0);
+    assert.deepEqual(kinds, ["restored"]);
+    assert.match((await kit.take(watch))[0]?.cancelReason ?? "", /invalid auth token/);
+  });
+
   it("works while a member has never been reached", async () => {
     const kit = await authKit({ names });
     const { leader } = kit;

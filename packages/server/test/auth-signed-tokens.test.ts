@@ -18,9 +18,10 @@ import {
 import { SignedTokens } from "../src/auth/signed-tokens.ts";
 
 const claims = { user: "rita", revision: 7, passwordMark: "mark" };
-const verified = (token: string) => ({
+const verified = (token: string, issuedAtMs = 0) => ({
   ...claims,
   tokenName: hash("sha256", token.split(".", 2).join("."), "base64"),
+  expiresAtMs: issuedAtMs + 65_000,
 });
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
 const ed = generateKeyPairSync("ed25519");
@@ -81,8 +82,8 @@ describe("a signed token", () => {
     const tokens = tokensOf("EdDSA", filesOf(ed), clock);
     const token = await tokens.make(claims, "id");
     clock.nowMs += 64_000;
-    assert.deepEqual(await tokens.check(token), verified(token));
-    assert.deepEqual(tokens.recall(token), verified(token));
+    assert.deepEqual(await tokens.check(token), verified(token, 1_800_000_000_000));
+    assert.deepEqual(tokens.recall(token), verified(token, 1_800_000_000_000));
     clock.nowMs += 2000;
     assert.equal(tokens.recall(token), undefined);
     assert.equal(await tokens.check(token), null);
@@ -167,11 +168,24 @@ describe("a server with signed tokens", () => {
     const watch = await fetch(`${url}/v3/watch`, { ...asGone, body: '{"create_request":{"key":"YQ=="}}' });
     const lines = (watch.body ?? assert.fail()).pipeThrough(new TextDecoderStream()).getReader();
     assert.match((await lines.read()).value ?? "", /"created":true/);
-    assert.deepEqual(await (await fetch(`${url}/dashboard/logout`, asGone)).json(), { isSigned: true });
+    assert.deepEqual(await (await fetch(`${url}/dashboard/logout`, asGone)).json(), {});
     assert.match((await lines.read()).value ?? "", /"canceled":true.*invalid auth token/);
     await lines.cancel();
     const invalid = "16 etcdserver: invalid auth token";
     assert.deepEqual([await read(gone), await read(respelled), await read(kept)], [invalid, invalid, "ok"]);
+  });
+
+  it("rejects a logged-out token after a restart, and no other login", async () => {
+    const first = await started();
+    const [gone, kept] = await Promise.all([first.login("rita"), first.login("rita")]);
+    await fetch(`${first.server.urls[0]}/dashboard/logout`, {
+      method: "POST",
+      headers: { authorization: gone },
+    });
+    await first.server.stop();
+    const second = await JsonServer.start(first.settings);
+    const read = async (token: string) => (await second.call("kv/range", { key: "YQ==" }, token)).status;
+    assert.deepEqual([await read(gone), await read(kept)], [invalid, "ok"]);
   });
 
   it("rejects outdated tokens for key requests, but lets root keep administering", async () => {

@@ -5,7 +5,6 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
-import type { LogoutView } from "../view.ts";
 import { Api, ApiError, pathPrefix } from "./api.ts";
 import { bytesOf, toBase64 } from "./bytes.ts";
 
@@ -109,11 +108,9 @@ export class Session {
     this.isEnding = true;
     try {
       for (let [token] = tokensToEnd(); token !== undefined; [token] = tokensToEnd()) {
-        const isSigned = await endToken(token);
+        await endToken(token);
         sessionStorage.setItem(endingName, tokensToEnd().slice(1).join(" "));
-        this.notice = isSigned
-          ? "The login has ended. Its token is a JWT, which a member that restarts accepts again until it expires."
-          : "";
+        this.notice = "";
       }
     } catch (error) {
       this.notice = `The login could not be ended on the cluster, so its token may still be valid (${errorMessage(error)}). This tab keeps trying while it is open.`;
@@ -127,12 +124,12 @@ async function authenticate(credentials: Credentials): Promise<string> {
   return (await new Api(null).post<{ token: string }>("/v3/auth/authenticate", credentials, limitMs)).token;
 }
 
-/** Resolves to whether it was a signed token that had not expired. @throws ApiError */
-async function endToken(token: string): Promise<boolean> {
+/** @throws ApiError */
+async function endToken(token: string): Promise<void> {
   try {
-    return (await new Api(token).post<LogoutView>("/dashboard/logout", {}, limitMs)).isSigned;
+    await new Api(token).post("/dashboard/logout", {}, limitMs);
   } catch (error) {
-    if (error instanceof ApiError && error.status === 401) return false;
+    if (error instanceof ApiError && error.status === 401) return;
     throw error;
   }
 }

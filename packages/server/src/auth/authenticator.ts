@@ -25,13 +25,13 @@ export type AuthenticatorDeps = {
   readonly signed: SignedTokens | null;
 };
 
-/** Logouts that are remembered. Beyond it, the oldest is forgotten. */
+/** Logouts that are kept in memory, besides those in the store. Beyond it, the oldest is forgotten. */
 const endedMax = 100_000;
 
 /** Authenticates callers. */
 export class Authenticator {
   private readonly deps: AuthenticatorDeps;
-  /** The names of tokens that were logged out. A signed token verifies all the same, and a stream outlives its token's entry. */
+  /** The names of tokens that were logged out. The store drops a logout when its token has expired, but a stream outlives its token. */
   private readonly ended = new Set<string>();
 
   constructor(deps: AuthenticatorDeps) {
@@ -79,7 +79,7 @@ export class Authenticator {
 
   /** Whether this member has applied a logout of the token. */
   hasEnded(tokenName: string): boolean {
-    return this.ended.has(tokenName);
+    return this.ended.has(tokenName) || this.deps.view.isLoggedOut(Buffer.from(tokenName, "base64"));
   }
 
   /** Records a change. Called during apply, so it must not block. */

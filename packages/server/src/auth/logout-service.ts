@@ -1,5 +1,5 @@
 /**
- * Ends a token on all members, by a command in the log.
+ * Ends a token on all members, by a command in the log. The store keeps the logout until the token has expired.
  *
  * A member that has restarted may have forgotten a simple token that the others still accept. It therefore also ends tokens that it
  * does not know. Anybody can make those up, so they share a low rate limit.
@@ -22,7 +22,12 @@ export type LogoutServiceDeps = {
   readonly simple: SimpleTokens | null;
   readonly signed: SignedTokens | null;
   readonly clock: Pick<MemberClock, "now">;
+  /** Returns Unix time in milliseconds. */
+  readonly wallNow: () => number;
 };
+
+/** A logout is stored this long beyond its token's expiry, because the members' clocks may differ. */
+const clockMarginMs = 60 * 60 * 1000;
 
 /** Logs users out. */
 export class LogoutService {
@@ -42,7 +47,8 @@ export class LogoutService {
   async end(token: string, timeoutMs: number): Promise<void> {
     const { storeMember, authenticator, simple, signed } = this.deps;
     const parsed = simple === null ? null : readSimpleToken(token);
-    const name = parsed?.name ?? (await signed?.check(token))?.tokenName;
+    const claims = await signed?.check(token);
+    const name = parsed?.name ?? claims?.tokenName;
     if (name === undefined) throw etcdError("invalidAuthToken");
     await storeMember.confirm({ timeoutMs });
     // Disabling authentication has ended all simple tokens.
@@ -50,7 +56,23 @@ export class LogoutService {
     if (parsed !== null && simple?.find(parsed) === null && !this.unknownLimit.take(""))
       throw etcdError("tooManyRequests");
     const command = { kind: "token-end", tokenDigest: Buffer.from(name, "base64") } as const;
-    const outcome = await storeMember.execute(command, { timeoutMs, principal: systemPrincipal });
-    if (!outcome.ok) throw rejectionError(outcome.code);
+    const nowMs = this.deps.wallNow();
+    // A simple token is invalid at once: only its streams need the stored logout.
+    const retention = {
+      expiresAtMs: storedTime(claims?.expiresAtMs ?? nowMs),
+      dropsBeforeMs: storedTime(nowMs - clockMarginMs),
+    };
+    // Migration: members of 0.7.0 act only on the second form.
+    const outcomes = await Promise.all(
+      [{ ...command, retention }, command].map((form) =>
+        storeMember.execute(form, { timeoutMs, principal: systemPrincipal }),
+      ),
+    );
+    for (const outcome of outcomes) if (!outcome.ok) throw rejectionError(outcome.code);
   }
+}
+
+/** Another issuer's token may state any number. */
+function storedTime(atMs: number): number {
+  return Math.min(Math.max(0, Math.ceil(atMs)), Number.MAX_SAFE_INTEGER);
 }

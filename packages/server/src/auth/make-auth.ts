@@ -85,6 +85,13 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
     connectionLimit: limit(connectionRequestsPerSecond),
   });
   auth.subscribe((event) => access.note(event));
-  const logout = new LogoutService({ storeMember, authenticator, simple, signed, clock });
+  const logout = new LogoutService({
+    storeMember,
+    authenticator,
+    simple,
+    signed,
+    clock,
+    wallNow: base.wallNow,
+  });
   return { access, audit: new AuditTrail(base.auditSink), login, logout };
 }

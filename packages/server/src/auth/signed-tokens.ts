@@ -24,10 +24,13 @@ export type TokenClaims = {
   readonly passwordMark: string | null;
 };
 
-/** The claims of a verified token, and the Base64 digest by which a logout names it. */
-export type VerifiedClaims = TokenClaims & { readonly tokenName: string };
-
-type Known = { readonly claims: VerifiedClaims; readonly expiresAtMs: number };
+/** The claims of a verified token. */
+export type VerifiedClaims = TokenClaims & {
+  /** The Base64 digest by which a logout names the token. */
+  readonly tokenName: string;
+  /** Unix time in milliseconds, including the leeway. */
+  readonly expiresAtMs: number;
+};
 
 const tokenLengthMax = 8192;
 const knownMax = 10_000;
@@ -46,7 +49,7 @@ export class SignedTokens {
   /** Loaded only by servers whose tokens are signed: it is many modules. */
   private readonly jose = import("jose");
   private readonly wallNow: () => number;
-  private readonly known = new Map<string, Known>();
+  private readonly known = new Map<string, VerifiedClaims>();
   private checks = 0;
   private readonly waiting: (() => void)[] = [];
 
@@ -79,7 +82,7 @@ export class SignedTokens {
   recall(token: string): VerifiedClaims | undefined {
     const known = this.known.get(token);
     if (known === undefined) return undefined;
-    if (known.expiresAtMs > this.wallNow()) return known.claims;
+    if (known.expiresAtMs > this.wallNow()) return known;
     this.known.delete(token);
     return undefined;
   }
@@ -127,12 +130,13 @@ export class SignedTokens {
       revision,
       passwordMark: typeof pwd === "string" ? pwd : null,
       tokenName,
+      expiresAtMs: exp * 1000 + leewayMs,
     };
-    this.remember(token, { claims, expiresAtMs: exp * 1000 + leewayMs });
+    this.remember(token, claims);
     return claims;
   }
 
-  private remember(token: string, known: Known): void {
+  private remember(token: string, known: VerifiedClaims): void {
     if (this.known.size >= knownMax) {
       const [oldest] = this.known.keys();
       if (oldest !== undefined) this.known.delete(oldest);

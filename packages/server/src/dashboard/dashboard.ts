@@ -10,7 +10,6 @@ import {
   dashboardPage,
   type FindingView,
   type LimitView,
-  type LogoutView,
   lazyPage,
   type Page,
   type ReadableView,
@@ -207,7 +206,7 @@ export class Dashboard {
         "while authentication is enabled, a logout needs the token that it ends",
       );
     await core.logout.end(token, core.requestTimeoutMs);
-    respondJson(response, 200, { isSigned: core.settings.auth.token.kind === "jwt" } satisfies LogoutView);
+    respondJson(response, 200, {});
   }
 
   /** The whole state as a file, like that of `quorate snapshot save`. */

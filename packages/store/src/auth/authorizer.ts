@@ -30,6 +30,7 @@ import {
 import { type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import { type AuthRole, type AuthState, type Grants, rootName, type UserRecord } from "./auth-state.ts";
+import type { Logouts } from "./logouts.ts";
 
 /** The kind of access to keys that an operation needs. */
 export type Access = "read" | "write";
@@ -51,7 +52,7 @@ export type AuthorizedRequest = Command | RangeRequest;
 export type AuthView = Pick<Authorizer, keyof Authorizer>;
 
 /** The state that the checks read. */
-export type AuthSource = { readonly auth: AuthState; readonly lessor: Lessor };
+export type AuthSource = { readonly auth: AuthState; readonly lessor: Lessor; readonly logouts: Logouts };
 
 /** The {@link AuthView}. Each check returns a rejection code, or null. */
 export class Authorizer {
@@ -64,6 +65,11 @@ export class Authorizer {
 
   get enabled(): boolean {
     return this.auth.meta.enabled;
+  }
+
+  /** Whether the logout of a token is stored. Throws `corrupt`. @internal */
+  isLoggedOut(tokenDigest: Uint8Array): boolean {
+    return this.source().logouts.has(tokenDigest);
   }
 
   /** Raised by every change; see {@link AuthStatus}. */

@@ -21,6 +21,7 @@ import {
   type RangeRequest,
   type ReencryptCommand,
   systemPrincipal,
+  type TokenEndCommand,
   type TxnRequest,
 } from "./request.ts";
 import { txnOperationsMax } from "./request-check.ts";
@@ -73,6 +74,9 @@ const Kind = {
 /** The revision of the skip that carries a `token-end`, and the format of what follows it. */
 const tokenEndMark = -1;
 const tokenEndFormat = 1;
+/** Migration: a retention follows the digest within its block, so that 0.7.0 takes both for the digest of an unknown token. */
+const tokenDigestBytes = 32;
+const retentionFormat = 1;
 /** The same for an `add`. */
 const addMark = -2;
 const addFormat = 1;
@@ -184,7 +188,7 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         .block(encodeStartRecord({ ...command, due: null }));
       break;
     case "token-end":
-      writer.u8(Kind.skip).signed(tokenEndMark).u8(tokenEndFormat).block(command.tokenDigest);
+      writer.u8(Kind.skip).signed(tokenEndMark).u8(tokenEndFormat).block(tokenEndBlock(command));
       break;
     case "add":
       writer.u8(Kind.skip).signed(addMark).u8(addFormat).varint(command.additions.length);
@@ -437,14 +441,31 @@ function readCommand(reader: ByteReader): Command {
   }
 }
 
+function tokenEndBlock({ tokenDigest, retention }: TokenEndCommand): Uint8Array {
+  if (retention === undefined) return tokenDigest;
+  const { expiresAtMs, dropsBeforeMs } = retention;
+  return new ByteWriter()
+    .raw(tokenDigest)
+    .u8(retentionFormat)
+    .varint(expiresAtMs)
+    .varint(dropsBeforeMs)
+    .view();
+}
+
 function readTokenEnd(reader: ByteReader): Command {
-  const format = reader.u8();
-  if (format !== tokenEndFormat)
-    throw new StoreError(
-      "format",
-      `a logout has format ${format}, but this version supports ${tokenEndFormat}`,
-    );
-  return { kind: "token-end", tokenDigest: reader.keptBlock() };
+  checkLogoutFormat(reader.u8(), tokenEndFormat);
+  const block = reader.keptBlock();
+  if (block.length <= tokenDigestBytes) return { kind: "token-end", tokenDigest: block };
+  const rest = new ByteReader(block.subarray(tokenDigestBytes));
+  checkLogoutFormat(rest.u8(), retentionFormat);
+  const retention = { expiresAtMs: rest.varint(), dropsBeforeMs: rest.varint() };
+  rest.finish();
+  return { kind: "token-end", tokenDigest: block.subarray(0, tokenDigestBytes), retention };
+}
+
+function checkLogoutFormat(format: number, supported: number): void {
+  if (format !== supported)
+    throw new StoreError("format", `a logout has format ${format}, but this version supports ${supported}`);
 }
 
 function readAdd(reader: ByteReader): AddCommand {

@@ -255,11 +255,20 @@ export type AuthAuthenticateRequest = {
   readonly tokenDigest: Uint8Array;
 };
 
-/** Ends a token on all members. Like a login, it changes no replicated state. Needs peer protocol 7 on all members. @internal */
+/** Ends a token on all members. It changes no revision or digest. Needs peer protocol 7 on all members. @internal */
 export type TokenEndCommand = {
   readonly kind: "token-end";
-  /** Opaque data of the server; the store does not keep it. */
+  /** A SHA-256 digest. */
   readonly tokenDigest: Uint8Array;
+  /** With it, the logout is stored. Members of 0.7.0 ignore such a command. */
+  readonly retention?: TokenRetention;
+};
+
+/** How long logouts are stored, in milliseconds since 1970. @internal */
+export type TokenRetention = {
+  readonly expiresAtMs: number;
+  /** The logouts of tokens that expired before this time may be dropped. */
+  readonly dropsBeforeMs: number;
 };
 
 /**

@@ -6,6 +6,7 @@
 import { crc32c, noBytes } from "@quorate/foundation/bytes";
 import type { AuthState } from "../auth/auth-state.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
+import type { Logouts } from "../auth/logouts.ts";
 import { encodeCommand } from "../commands/command-codec.ts";
 import { isLongPut, type OperationCounts, OperationExecutor } from "../commands/operation-executor.ts";
 import {
@@ -50,6 +51,7 @@ export type CommandContext = {
   readonly lessor: Lessor;
   readonly meta: Meta;
   readonly auth: AuthState;
+  readonly logouts: Logouts;
   readonly authorizer: Authorizer;
   readonly sink: (event: StoreEvent) => void;
   readonly counts: OperationCounts;
@@ -70,6 +72,7 @@ export class CommandExecutor {
   private readonly lessor: Lessor;
   private readonly meta: Meta;
   private readonly auth: AuthState;
+  private readonly logouts: Logouts;
   private readonly authorizer: Authorizer;
   private readonly sink: (event: StoreEvent) => void;
   private readonly setStartRecord: (record: StartRecord) => void;
@@ -79,6 +82,7 @@ export class CommandExecutor {
     this.lessor = context.lessor;
     this.meta = context.meta;
     this.auth = context.auth;
+    this.logouts = context.logouts;
     this.authorizer = context.authorizer;
     this.sink = context.sink;
     this.setStartRecord = context.setStartRecord;
@@ -129,6 +133,7 @@ export class CommandExecutor {
         this.sink({ kind: "start-recorded", atMs: command.atMs });
         return done({ kind: "compaction", revision: this.keys.revision });
       case "token-end":
+        if (command.retention !== undefined) this.logouts.add(command.tokenDigest, command.retention);
         this.sink({ kind: "auth-token-ended", tokenDigest: command.tokenDigest.slice() });
         return done({ kind: "auth", revision: this.keys.revision, authRevision: this.auth.meta.revision });
       case "add":

@@ -5,6 +5,7 @@
 import { toError } from "@quorate/foundation";
 import { AuthState } from "../auth/auth-state.ts";
 import { Authorizer } from "../auth/authorizer.ts";
+import { Logouts } from "../auth/logouts.ts";
 import type { Backend } from "../backend/backend.ts";
 import { damagedState } from "../backend/checked-records.ts";
 import { recoverCommit } from "../backend/large-commit.ts";
@@ -40,6 +41,7 @@ export type State = {
   readonly meta: Meta;
   readonly lessor: Lessor;
   readonly auth: AuthState;
+  readonly logouts: Logouts;
   readonly keys: KeySpace;
   readonly executor: CommandExecutor;
   readonly compactor: Compactor;
@@ -126,7 +128,8 @@ export function loadState(
   const readRows = isPortable ? buffer : rows;
   const lessor = new Lessor(readRows, generation);
   const auth = new AuthState(readRows, generation, meta.auth);
-  const source = { auth, lessor };
+  const logouts = new Logouts(readRows, generation);
+  const source = { auth, lessor, logouts };
   const authorizer = new Authorizer(() => source);
   const keys = new KeySpace(buffer, versions, lessor, meta.counters);
   const sweeper = new Sweeper(buffer, generation);
@@ -141,8 +144,8 @@ export function loadState(
   };
   const setStartRecord = start.set;
   return {
-    ...{ generation, rows, sidecars: readRows, meta, lessor, auth, keys, sweeper, start },
-    executor: new CommandExecutor({ keys, lessor, meta, auth, authorizer, sink, counts, setStartRecord }),
+    ...{ generation, rows, sidecars: readRows, meta, lessor, auth, logouts, keys, sweeper, start },
+    executor: new CommandExecutor({ ...source, keys, meta, authorizer, sink, counts, setStartRecord }),
     compactor: new Compactor(versions, tuning.compactionBatch),
     ownBytes: sweeper.isDone ? null : versions.log.storedBytes + versions.index.storedBytes,
   };
