@@ -12,7 +12,8 @@ const introduction = `# Configuration
 This page lists every setting of a member that you run with \`quorate serve\`. For \`join()\`, see [its options](options.md#join).
 \`QUORATE_UPDATE=1 npm test -- packages/daemon/test/help.test.ts\` generates the page from the definitions of the flags.
 
-The flags have etcd's names and defaults, except that \`--cors\` and \`--host-whitelist\` keep [web pages](../security.md#web-pages) out.
+The flags have etcd's names and defaults, except that \`--cors\` and \`--host-whitelist\` keep [web pages](../security.md#web-pages) out,
+and that the history is [compacted near the quota](../operations.md#the-quota-is-reached).
 Flags marked † exist only in Quorate. Flags marked ‡ also work with the prefix
 \`experimental-\`. An unknown flag stops the start, and the error suggests the closest known name.
 

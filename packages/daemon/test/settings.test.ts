@@ -52,7 +52,7 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     slowRequestMs: 300,
     clientTls: null,
     peerTls: null,
-    autoCompaction: { mode: "off" },
+    autoCompaction: { mode: "off", nearQuota: true },
     watchProgressIntervalMs: 600_000,
     strictReconfigCheck: true,
     insecure: false,
@@ -105,15 +105,16 @@ test("Quorate's timing applies unless etcd's timing flags are set", () => {
 test("compaction retention accepts hours, durations or revisions", () => {
   const table: readonly (readonly [string, object])[] = [
     ["--auto-compaction-retention 0", { mode: "off" }],
-    ["--auto-compaction-retention 1", { mode: "periodic", retentionMs: 3_600_000 }],
-    ["--auto-compaction-retention 5m", { mode: "periodic", retentionMs: 300_000 }],
+    ["--auto-compaction-retention 1", { mode: "periodic", retentionMs: 3_600_000, nearQuota: true }],
+    ["--auto-compaction-retention 5m", { mode: "periodic", retentionMs: 300_000, nearQuota: true }],
     ["--auto-compaction-retention 0s", { mode: "off" }],
     ["--auto-compaction-on-quota", { mode: "off", onQuota: true }],
     [
       "--auto-compaction-mode revision --auto-compaction-retention 1000",
-      { mode: "revision", retention: 1000 },
+      { mode: "revision", retention: 1000, nearQuota: true },
     ],
-    ["--auto-compaction-mode revision", { mode: "off" }],
+    ["--auto-compaction-mode revision", { mode: "off", nearQuota: true }],
+    ["--auto-compaction-on-quota=false", { mode: "off" }],
   ];
   for (const [args, expected] of table) assert.deepEqual(server(args).autoCompaction, expected, args);
 });

@@ -5,7 +5,8 @@
  *   is shorter, and the store is compacted once per period or hour.
  * - `revision`: keeps a number of revisions, checked every five minutes.
  *
- * With `onQuota`, every member also compacts for its own quota, since quotas may differ, and clears its NOSPACE alarm.
+ * With `onQuota`, every member also compacts for its own quota, since quotas may differ, and clears its NOSPACE alarm. With
+ * `nearQuota`, it compacts only when room is short.
  */
 
 import type { Member, MemberClock } from "@quorate/member";
@@ -33,6 +34,11 @@ export type AutoCompaction = (
    */
   readonly onQuota?: boolean;
   /**
+   * Without `onQuota`, compacts by bytes only once three quarters of the quota are used, or the volume is nearly full. It keeps at least
+   * the latest mebibyte of writes, and leaves alarms to the operator, as etcd does. The default of servers. @internal
+   */
+  readonly nearQuota?: boolean;
+  /**
    * Whatever the mode, keeps the history of only the latest 32 MiB of writes, or of a quarter of the store's size if that is more.
    * The default of `join()`. @internal
    */
@@ -55,6 +61,9 @@ const historyBytesMin = 8 * 1024 * 1024;
 /** A volume counts as nearly full below so many times that much room, which leaves time for a compaction to take effect. */
 const roomPerHistoryByte = 24;
 
+/** With `nearQuota`: what watches keep of the history, however little room the live data leave. */
+const nearQuotaBytesMin = 1024 * 1024;
+
 /** With `followsData`: a watch may lag by so many bytes of writes, or by this share of the store. */
 const followedBytesMin = 32 * 1024 * 1024;
 const followedShare = 1 / 4;
@@ -74,11 +83,13 @@ export class AutoCompactor {
   private samples: Sample[] = [];
   private lastRevision = 0;
   private lastAtMs: number;
-  /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota`. */
+  /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota` and `nearQuota`. */
   private mark: Mark | null = null;
   /** The marks within the kept history, oldest first; null without `followsData`. */
   private readonly recent: Mark[] | null;
+  /** Whether the history stays until three quarters of the quota are used. */
   private readonly hasRetention: boolean;
+  private readonly isOnQuota: boolean;
   /** Since when this revision has lacked room under an alarm. */
   private stuck: Sample = { revision: 0, atMs: 0 };
   private isReclaiming = false;
@@ -95,7 +106,8 @@ export class AutoCompactor {
     this.store = store;
     this.clock = clock;
     this.propose = propose;
-    this.hasRetention = setting.mode !== "off";
+    this.isOnQuota = setting.onQuota === true;
+    this.hasRetention = setting.mode !== "off" || !this.isOnQuota;
     this.recent = setting.followsData === true ? [] : null;
     this.lastAtMs = clock.now();
     if (setting.mode === "periodic") {
@@ -104,9 +116,9 @@ export class AutoCompactor {
     } else if (setting.mode === "revision") {
       this.every(revisionEveryMs, () => this.compactTo(this.store.revision - setting.retention));
     }
-    if (setting.onQuota !== true) return;
+    if (!this.isOnQuota && setting.nearQuota !== true) return;
     this.mark = { revision: store.revision, bytes: this.writtenBytes };
-    this.every(alarmEveryMs, () => this.checkAlarms());
+    if (this.isOnQuota) this.every(alarmEveryMs, () => this.checkAlarms());
   }
 
   /** Called inside the store. Commits are frequent enough: the less room is left, the smaller they are. */
@@ -147,7 +159,8 @@ export class AutoCompactor {
     if (this.isStopped || mark === null) return;
     const newBytes = writtenBytes - mark.bytes;
     const isVolumeFull = this.outgrowsVolume(newBytes);
-    if (!isVolumeFull && newBytes <= Math.max(0, store.roomBytes / 8)) return;
+    if (!isVolumeFull && newBytes <= Math.max(this.isOnQuota ? 0 : nearQuotaBytesMin, store.roomBytes / 8))
+      return;
     this.mark = { revision: store.revision, bytes: writtenBytes };
     if (isVolumeFull || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
       this.compact(mark.revision);
@@ -178,7 +191,7 @@ export class AutoCompactor {
   /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */
   async makeRoom(): Promise<void> {
     const { store } = this;
-    if (this.mark === null || !this.member.diskSpace.levels.stopsMajority("short")) return;
+    if (!this.isOnQuota || !this.member.diskSpace.levels.stopsMajority("short")) return;
     if (store.revision <= Math.max(1, store.compactRevision)) return;
     await this.propose({ kind: "compaction", revision: store.revision }).catch(() => undefined);
   }

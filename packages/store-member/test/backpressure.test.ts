@@ -22,6 +22,7 @@ import type { StoreMember } from "../src/index.ts";
 
 const mebibyte = 1024 * 1024;
 const onQuota = { mode: "off", onQuota: true } as const;
+const nearQuota = { mode: "off", nearQuota: true } as const;
 
 /** Members on instant links and logs, so that writes outrun anything that waits for a timer. Commits take `commitMs`. */
 async function start(options: StoreClusterOptions, commitMs = 0): Promise<StoreCluster> {
@@ -173,6 +174,15 @@ test("onQuota: a retention holds while its history fits, and gives way before th
   assert.deepEqual(alarmEvents(all), []);
 });
 
+test("nearQuota: all history stays while it fits, and gives way before the quota", async () => {
+  const all = await start({ store: { quotaBytes: 16 * mebibyte, autoCompaction: nearQuota } }, 20);
+  const leader = await all.leader();
+  await write(all, leader, { count: 115, width: 2 }, (number) => put(number % 3, 100_000));
+  assert.equal(leader.store.compactRevision, -1);
+  await write(all, leader, { count: 400, width: 2 }, (number) => put(number % 3, 100_000));
+  assert.deepEqual(alarmEvents(all), []);
+});
+
 test("onQuota: a follower compacts for its own smaller quota", async () => {
   const all = await start({ names: ["a", "b", "c"], store: { autoCompaction: onQuota } });
   const [host = assert.fail()] = all.cluster.followers();
@@ -232,7 +242,7 @@ test("onQuota: the alarm is cleared although the last deletion's tombstones take
 });
 
 test("without onQuota, the alarm stays until it is disarmed", async () => {
-  const all = await filled({});
+  const all = await filled({ autoCompaction: nearQuota });
   const leader = await all.leader();
   await all.run(leader.compact(responseOf(await all.run(leader.execute(deleteAll))).revision, true));
   await all.cluster.advance(10_000);

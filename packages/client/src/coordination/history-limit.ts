@@ -57,7 +57,7 @@ export class HistoryLimit {
     }
     await get(this.caller, key, { revision: oldest, serializable: true });
     this.warn(
-      `the store keeps more than ${revisionsBeforeWarning} revisions of history, and is full one day unless it is compacted; start its members with --auto-compaction-retention 1h, or set the client option coordination.keepRevisions`,
+      `the store keeps more than ${revisionsBeforeWarning} revisions of history, and grows until it is compacted; start its members with --auto-compaction-retention 1h, or set the client option coordination.keepRevisions`,
     );
   }
 

@@ -589,7 +589,7 @@ export const schema = [
       kind: "text",
       default: "0",
       feeds: "autoCompaction",
-      help: "key history to keep: hours, a duration (5m) or a number of revisions; 0 disables automatic compaction",
+      help: "key history to keep: hours, a duration (5m) or a number of revisions; if unset, all until the quota is 75% used or the volume is nearly full; an explicit 0 disables automatic compaction",
     },
     {
       name: "auto-compaction-on-quota",
@@ -597,7 +597,7 @@ export const schema = [
       default: "false",
       support: "quorate",
       feeds: "autoCompaction",
-      help: "also compact when the history takes a quarter of the room below the quota (with a retention: once the quota is 75% used), and clear this member's NOSPACE alarm when space is back",
+      help: "also compact when the history takes a quarter of the room below the quota (with a retention: once the quota is 75% used), and clear this member's NOSPACE alarm when space is back; an explicit false also keeps the history when the quota is 75% used",
     },
     {
       name: "watch-progress-notify-interval",

@@ -102,10 +102,7 @@ export function readSettings(
       notices,
     ),
     peerTls: readPeerTls(values, addresses.listenPeerUrls, notices),
-    autoCompaction: {
-      ...readAutoCompaction(values),
-      ...(values.isOn("auto-compaction-on-quota") ? { onQuota: true } : {}),
-    },
+    autoCompaction: withQuotaRule(readAutoCompaction(values), values),
     ...readGatedFeatures(values, notices),
     backups: readBackups(values),
     ...readArchive(values, readFile),
@@ -298,6 +295,18 @@ function timerMs(durationMs: number): number {
 }
 
 const hourMs = 3_600_000;
+
+/** An operator who has switched either flag off relies on the history. */
+function withQuotaRule(
+  compaction: ServerSettings["autoCompaction"],
+  values: FlagValues,
+): ServerSettings["autoCompaction"] {
+  if (values.isOn("auto-compaction-on-quota")) return { ...compaction, onQuota: true };
+  const isOff =
+    values.has("auto-compaction-on-quota") ||
+    (compaction.mode === "off" && values.has("auto-compaction-retention"));
+  return isOff ? compaction : { ...compaction, nearQuota: true };
+}
 
 function readAutoCompaction(values: FlagValues): ServerSettings["autoCompaction"] {
   const text = values.text("auto-compaction-retention");
