@@ -74,6 +74,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
   "command-restore.test.ts": ["snapshot save", "snapshot restore"],
   "../recovery/snapshot-convert.test.ts": ["snapshot convert"],
   "command-cluster.test.ts": ["snapshot status"],
+  "../recovery/nothing-repeats.test.ts": ["counter raise"],
   "command-transfer.test.ts": ["export", "import"],
   "command-init.test.ts": ["init"],
   "../serve/encryption.test.ts": ["encryption new-key", "encryption status"],

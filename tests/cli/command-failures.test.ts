@@ -64,6 +64,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "map get": { args: "flags" },
   "map set": { args: "flags beta true" },
   "map delete": { args: "flags beta" },
+  "counter raise": { args: "ids 5" },
   dashboard: { ...local, ...open },
   "member add": { args: "x --learner --peer-urls PEER" },
   "member remove": { args: "MEMBER" },

@@ -19,11 +19,12 @@ async function setUp(context: TestContext) {
   const dir = scratch(context);
   const { flags, client: url, peer } = await onlyMember(dir);
   let server = await serveHere(context, flags);
-  const succeed = async (...args: string[]): Promise<void> => {
-    const { code, stderr } = await runCommand(args);
+  const succeed = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await runCommand(args);
     assert.equal(code, 0, stderr);
+    return stdout;
   };
-  const restart = async (between = () => Promise.resolve()): Promise<void> => {
+  const restart = async (between = (): Promise<unknown> => Promise.resolve()): Promise<void> => {
     await server.stop();
     await between();
     server = await serveHere(context, flags);
@@ -31,14 +32,17 @@ async function setUp(context: TestContext) {
   return {
     url,
     restart,
+    succeed,
+    raise: (...args: string[]) => succeed("counter", "raise", ...args, "--endpoints", url),
     raiseAlarm: (alarm: number) =>
       server.storeMember.execute({ kind: "alarm", action: 1, memberId: 1n, alarm }),
-    async connect(): Promise<Client> {
-      const client = await connect({ endpoints: [url] });
+    async connect(prefix = "/quorate/"): Promise<Client> {
+      const client = await connect({ endpoints: [url], coordination: { prefix } });
       context.after(() => client.close());
       return client;
     },
-    save: () => succeed("snapshot", "save", join(dir, "backup.db"), "--endpoints", url),
+    save: (...more: string[]) =>
+      succeed("snapshot", "save", join(dir, "backup.db"), "--endpoints", url, ...more),
     restore: (...more: string[]) =>
       restart(() => {
         rmSync(join(dir, "a"), { recursive: true });
@@ -95,10 +99,94 @@ for (const [title, flags] of [
     await site.restart();
     const client = await site.connect();
     await assert.rejects(client.counter("ids").next(), unraised);
-    assert.equal(await client.counter("new").next(), 1);
-    await client.counter("ids").add(5000);
-    assert.equal(await client.counter("ids").next(), 5003);
+    assert.equal(await client.counter("ids").add(), 3);
+    await client.put("/quorate/counter/ids", "4");
+    await assert.rejects(client.counter("ids").next(), unraised);
+    assert.equal(await client.counter("ids").raise(5000), 5000);
+    assert.equal(await client.counter("ids").raise(10), 5000);
+    assert.equal(await client.counter("ids").next(), 5001);
+    assert.equal(await running.next(), 6001);
   });
+
+test(
+  "counters that restored data lack reject until they get a floor, after each restore",
+  options,
+  async (context) => {
+    const site = await setUp(context);
+    const next = async (name: string, prefix?: string) => (await site.connect(prefix)).counter(name).next();
+    const client = await site.connect();
+    await next("kept");
+    await site.save();
+    assert.deepEqual([await next("lost"), await next("lost", "/other/")], [1, 1]);
+    await site.restore();
+    await assert.rejects(next("lost"), { ...unraised, message: /does not exist.*raise --missing NUMBER$/ });
+    assert.equal(await client.counter("added").add(), 1);
+    await assert.rejects(next("added"), unraised);
+
+    assert.match(
+      await site.raise("--missing", "5000"),
+      /missing counters under \/quorate\/ continue above 5000/,
+    );
+    assert.deepEqual([await next("lost"), await next("lost"), await next("added")], [5001, 6001, 5001]);
+    assert.equal(await client.counter("total").add(), 1);
+    await assert.rejects(next("kept"), unraised);
+    await assert.rejects(next("lost", "/other/"), { message: /--missing NUMBER --prefix \/other\/$/ });
+    await site.raise("lost", "2000", "--prefix", "/other/");
+    await site.raise("kept", "3000");
+    assert.deepEqual([await next("lost", "/other/"), await next("kept")], [2001, 3001]);
+
+    // This backup has the raises and the floor.
+    await site.save();
+    await site.restore();
+    for (const name of ["kept", "lost", "new"]) await assert.rejects(next(name), unraised);
+    assert.match(await site.raise("--missing", "0"), /above 5000/);
+    assert.equal(await next("new"), 5001);
+    await assert.rejects(next("lost"), unraised);
+  },
+);
+
+test(
+  "a user with one counter's key needs more only after a restore, and can still add",
+  options,
+  async (context) => {
+    const site = await setUp(context);
+    for (const command of [
+      ...["user add root:secret", "user grant-role root root", "user add one:secret", "user add all:secret"],
+      ...[
+        "role add one",
+        "role grant-permission one readwrite /quorate/counter/ids",
+        "user grant-role one one",
+      ],
+      ...[
+        "role add all",
+        "role grant-permission all readwrite /quorate/counter/ --prefix",
+        "user grant-role all all",
+      ],
+      "auth enable",
+    ])
+      await site.succeed(...command.split(" "), "--endpoints", site.url);
+    const counterOf = async (username: string, name = "ids") => {
+      const client = await connect({ endpoints: [site.url], credentials: { username, password: "secret" } });
+      context.after(() => client.close());
+      return client.counter(name);
+    };
+    assert.equal(await (await counterOf("one")).next(), 1);
+    await site.save("--user", "root:secret");
+    await site.restore();
+    const one = await counterOf("one");
+    const [, total] = await Promise.all([
+      assert.rejects(one.next(), { code: "permission-denied" }),
+      one.add(),
+    ]);
+    assert.equal(total, 1001);
+    await site.raise("ids", "2000", "--user", "all:secret");
+    await site.raise("--missing", "7", "--user", "all:secret");
+    assert.deepEqual(
+      [await (await counterOf("all")).next(), await (await counterOf("all", "new")).next()],
+      [2001, 8],
+    );
+  },
+);
 
 test(
   "after a restore, a date and a request that have run are skipped, unless delivery is at least once",

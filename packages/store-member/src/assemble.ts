@@ -148,8 +148,8 @@ export async function assembleStoreMember(
     // Revisions are fencing tokens, and must be above those of earlier clusters, of which no data is left.
     const onFounding = (foundedAtUs: number | null, isLocked: boolean): void => {
       if (isLocked) store.beginLocked();
-      if (foundedAtUs !== null) beginCluster(store, { skip: foundedAtUs });
-      else if (seams.isReplica === true) beginCluster(store, "clock");
+      if (foundedAtUs !== null) beginCluster(store, { skip: foundedAtUs }, "everything");
+      else if (seams.isReplica === true) beginCluster(store, "clock", "everything");
     };
     const limits = { ...(seams.isReplica === true && replicaLimits), ...settings.limits };
     member = await assembleMember<Outcome>(
@@ -163,6 +163,7 @@ export async function assembleStoreMember(
       store,
       clock: seams.clock,
       wallNow: seams.wallNow,
+      isReplica: seams.isReplica === true,
       random: seams.random,
       electionMinMs: electionTicks * tickMs,
       electionMaxMs: (electionTicks + electionSpreadTicks) * tickMs,

@@ -6,6 +6,7 @@
  * |---|---|
  * | snapshot restore, rescue, force; a new cluster of `join()` | `clock`: the first leader's time in microseconds. The history stays |
  * | the first three, with an operator's number | `skip`: that number, as in etcd |
+ * | all replicas with disks have restarted, perhaps from copies | the time in microseconds; see `start-recorder.ts` |
  * | temporary founders | `skip`: the time in microseconds |
  * | archive restore, archive continue | `ceiling`: from the archive's head, or the time in microseconds. An operator's restore keeps the history |
  * | best survivor | `ceiling`: the time in microseconds; in case that clock is slow, `skip`: 100,000 per second of the grace period |
@@ -25,10 +26,10 @@ export type TokenFloor =
 
 /**
  * What predecessors may have acknowledged that the store lacks. With `recent-writes`, the batches of counters are not among it, because they
- * wait for the archive.
+ * wait for the archive. With `everything`, the store is new: nothing shows that it has a predecessor, so its counters start at 1.
  * @internal
  */
-export type Loss = "nothing" | "recent-writes" | "any-writes";
+export type Loss = "nothing" | "recent-writes" | "any-writes" | "everything";
 
 /** Leaves half of the safe integers for the writes that follow. */
 const revisionMax = 2 ** 52;
@@ -54,10 +55,11 @@ export function beginCluster(store: Store, floor: TokenFloor, loss: Loss = "any-
   else if (revision > 1) store.beginSkip();
   // The entry with which a renewal has cleared a checkpoint may be lost, while the holder still counts on the full TTL.
   if (loss !== "nothing") store.clearLeaseCheckpoints();
+  if (loss === "any-writes") store.markLostBatches();
   if (loss !== "nothing")
     store.setStartRecord({
       atMs: earlier.atMs,
-      lostRevision: loss === "any-writes" ? revision : earlier.lostRevision,
+      lostRevision: loss === "recent-writes" ? earlier.lostRevision : revision,
       due: { skipsFrom: floor === "clock" ? store.revision : 0 },
     });
   return floor === "clock" ? revision : store.revision;

@@ -31,6 +31,7 @@ export type PeerHandlerDeps = {
   readonly hashKv: (revision: number) => Promise<Result<KvHash>>;
   readonly encryption: (key: EncryptionKeyName) => EncryptionResponse;
   readonly startRecord: () => Promise<Uint8Array>;
+  readonly isSettled: () => boolean;
   readonly askNeighbour: (who: Neighbour, peer: NodeId, bytes: Uint8Array) => Promise<Uint8Array>;
 };
 
@@ -66,6 +67,8 @@ export async function answerStoreRequest(
       return deps.askNeighbour(request.kind, peer, request.bytes);
     case "start-record":
       return deps.startRecord();
+    case "is-settled":
+      return Uint8Array.of(Number(deps.isSettled()));
     case "compact-digest":
       return encodeDigest(deps.check.digestAt(request.revision));
   }

@@ -40,6 +40,8 @@ export type StoreRequest =
   | { readonly kind: "encryption"; readonly key: EncryptionKeyName }
   /** To the leader: your start record, once it is no longer due. */
   | { readonly kind: "start-record" }
+  /** From a leader that has just started. The response is 1 if the member serves without a skip to the clock. */
+  | { readonly kind: "is-settled" }
   /** A request to a service that runs beside the store on another member. */
   | { readonly kind: Neighbour; readonly bytes: Uint8Array };
 
@@ -58,6 +60,7 @@ const kinds = {
   diverged: 9,
   archive: 10,
   "start-record": 11,
+  "is-settled": 12,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -84,6 +87,7 @@ export function encodeStoreRequest(request: StoreRequest): Uint8Array {
       writer.text(request.key.id).block(request.key.check);
       break;
     case "start-record":
+    case "is-settled":
       break;
     default:
       writer.varint(request.revision);
@@ -102,6 +106,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   }
   if (kind === kinds["lease-time"]) return { kind: "lease-time", id: readId(reader) };
   if (kind === kinds["start-record"]) return { kind: "start-record" };
+  if (kind === kinds["is-settled"]) return { kind: "is-settled" };
   if (kind === kinds.hash) return { kind: "hash", revision: reader.varint() };
   if (kind === kinds.diverged) return { kind: "diverged", revision: reader.varint() };
   if (kind === kinds.neighbour) return { kind: "neighbour", bytes: reader.rest() };

@@ -4,6 +4,10 @@
  * The leader writes two entries in its own term: the skip to its clock, if that is due, and then the record. The mark is replicated and
  * only the record clears it, so after a crash the next leader begins again.
  *
+ * A replica's directory may also be a copy, as from a volume snapshot, and nothing in it can show that. So after each start a replica
+ * holds calls back until it knows that the cluster's revisions are new. A follower asks its leader. A leader asks whether any member has
+ * kept running, and otherwise skips to its clock. That skip writes no record: after an ordinary restart, nothing is lost.
+ *
  * Migration: a member that ran release 0.6.0 when the record was written has not applied it, and still has the mark. So a follower with
  * the mark asks its leader, and repeats the record that the leader has.
  */
@@ -13,6 +17,7 @@ import { type CallOptions, definiteError, type Member, type MemberClock, MemberE
 import {
   AlarmType,
   type Command,
+  clockRevisionMin,
   decodeStartRecord,
   encodeStartRecord,
   type Outcome,
@@ -29,9 +34,15 @@ export type StartRecorderDeps = {
   readonly clock: MemberClock;
   readonly wallNow: () => number;
   readonly encode: (command: Command) => Uint8Array;
+  /** True for a replica with a disk. Servers keep their revisions, and temporary replicas have `ResumedDirectory`. */
+  readonly mayBeCopy: boolean;
 };
 
 const retryMs = 100;
+/** How long a leader waits for a connected member to report that it has kept running. */
+const pollTimeoutMs = 1000;
+/** The peer protocol that has that request. */
+const pollProtocol = 8;
 
 /** See the top of this file. */
 export class StartRecorder {
@@ -40,16 +51,23 @@ export class StartRecorder {
   /** Aborted and replaced whenever the record or the leader may have changed. */
   private change = new AbortController();
   private isWriting = false;
+  private mayBeCopy: boolean;
 
   constructor(deps: StartRecorderDeps) {
     this.deps = deps;
+    this.mayBeCopy = deps.mayBeCopy;
     this.confirmLog = deps.member.confirmReady;
     deps.member.confirmReady = (timeoutMs) => this.confirm({ timeoutMs });
   }
 
   /** Whether calls must go through {@link confirm}. A member that has applied nothing may yet receive the mark in a snapshot. */
   get isPending(): boolean {
-    return this.isDue || this.deps.member.appliedIndex <= 1;
+    return !this.isSettled || this.deps.member.appliedIndex <= 1;
+  }
+
+  /** Whether neither a record nor a skip may be due. */
+  get isSettled(): boolean {
+    return !this.isDue && !this.mayBeCopy;
   }
 
   get isDue(): boolean {
@@ -60,7 +78,10 @@ export class StartRecorder {
   get nextRevision(): number {
     const { store, wallNow } = this.deps;
     const skipsFrom = store.startRecord.due?.skipsFrom ?? 0;
-    return skipsFrom === 0 ? store.revision : Math.max(store.revision, clockFloor(skipsFrom, wallNow()));
+    if (skipsFrom !== 0) return Math.max(store.revision, clockFloor(skipsFrom, wallNow()));
+    // No margin for a clock that is behind: every restart would add it.
+    const skips = this.mayBeCopy && !this.isDue && store.revision >= clockRevisionMin;
+    return skips ? Math.max(store.revision, Math.floor(wallNow()) * 1000) : store.revision;
   }
 
   /** The store then rejects the record, and every call for keys too. An operator must be able to log in and disarm the alarm. */
@@ -68,7 +89,7 @@ export class StartRecorder {
     return this.deps.store.alarms.some(({ alarm }) => alarm === AlarmType.corrupt);
   }
 
-  /** Resolves when this member is current, and no record is due or none can be written. @throws MemberError */
+  /** Resolves when this member is current, and is settled or can write nothing. @throws MemberError */
   async confirm({
     timeoutMs = this.deps.member.limits.requestTimeoutMs,
     signal,
@@ -76,7 +97,7 @@ export class StartRecorder {
     const { clock, member } = this.deps;
     const endMs = clock.now() + timeoutMs;
     await this.confirmLog(timeoutMs);
-    while (this.isDue && !this.isCorrupt) {
+    while (!this.isSettled && !this.isCorrupt) {
       if (signal?.aborted === true) throw definiteError("aborted", "the signal was aborted before the call");
       if (!member.isRunning) throw definiteError("stopped", "this member has stopped");
       if (clock.now() >= endMs)
@@ -85,7 +106,7 @@ export class StartRecorder {
     }
   }
 
-  /** The response to a follower that has the mark. @throws MemberError */
+  /** The response to a follower that is not settled. @throws MemberError */
   async answer(): Promise<Uint8Array> {
     await this.confirm({});
     return encodeStartRecord(this.deps.store.startRecord);
@@ -95,23 +116,24 @@ export class StartRecorder {
   wake(): void {
     this.change.abort();
     this.change = new AbortController();
-    if (!this.isWriting && this.isDue) void this.writeUntilApplied();
+    if (!this.isWriting && !this.isSettled) void this.writeUntilApplied();
   }
 
   private async writeUntilApplied(): Promise<void> {
     const { member, clock } = this.deps;
     this.isWriting = true;
-    while (this.isDue && member.isRunning && member.lead !== 0) {
+    while (!this.isSettled && member.isRunning && member.lead !== 0) {
       const { signal } = this.change;
       try {
-        await this.write();
+        await (this.isDue ? this.write() : this.ruleOutCopy());
       } catch (error) {
         if (!(error instanceof MemberError))
           member.fail("this member could not record its cluster's start", error);
       }
-      if (this.isDue) await pause(clock, retryMs, signal);
+      if (!this.isSettled) await pause(clock, retryMs, signal);
     }
     this.isWriting = false;
+    if (this.isSettled) this.wake();
   }
 
   private async write(): Promise<void> {
@@ -128,11 +150,43 @@ export class StartRecorder {
     }
     const atMs = Math.floor(wallNow());
     const revision = this.nextRevision;
+    const hasSkipped = revision === store.revision || (await propose(skipTo(revision)));
     if (
-      revision === store.revision ||
-      (await propose({ kind: "compaction", revision, raises: true, keepsHistory: true }))
+      hasSkipped &&
+      (await propose({ kind: "start-record", atMs, lostRevision: store.startRecord.lostRevision }))
     )
-      await propose({ kind: "start-record", atMs, lostRevision: store.startRecord.lostRevision });
+      this.mayBeCopy = false;
+  }
+
+  /** @throws MemberError */
+  private async ruleOutCopy(): Promise<void> {
+    const { member, store, encode } = this.deps;
+    const term = leaderTerm(member);
+    if (term === 0) await this.askLeader();
+    const [hasKeptRunning] = await Promise.all([
+      term === 0 || this.hasRunningPeer(),
+      this.confirmLog(member.limits.requestTimeoutMs),
+    ]);
+    if (this.isDue || this.isCorrupt) return;
+    const revision = this.nextRevision;
+    if (!hasKeptRunning && revision > store.revision) {
+      const outcome = await member.proposeUnfenced(encode(skipTo(revision)), term);
+      if (!outcome.ok && outcome.code === "corrupt") return;
+    }
+    this.mayBeCopy = false;
+  }
+
+  /** A skip would end the holds of such a member. One of release 0.7.0 cannot report it, and counts as running. */
+  private async hasRunningPeer(): Promise<boolean> {
+    const { member } = this.deps;
+    const request = encodeStoreRequest({ kind: "is-settled" });
+    const reports = member.status().peers.map(async ({ id, protocolVersion }) => {
+      if (id === member.id || protocolVersion === null) return false;
+      if (protocolVersion < pollProtocol) return true;
+      const response = await member.request(id, request, pollTimeoutMs).catch(() => null);
+      return response?.[0] === 1;
+    });
+    return (await Promise.all(reports)).includes(true);
   }
 
   /** @throws MemberError */
@@ -141,4 +195,8 @@ export class StartRecorder {
     const request = encodeStoreRequest({ kind: "start-record" });
     return decodeStartRecord(await member.request(member.lead, request, member.limits.requestTimeoutMs));
   }
+}
+
+function skipTo(revision: number): Command {
+  return { kind: "compaction", revision, raises: true, keepsHistory: true };
 }

@@ -78,6 +78,8 @@ export type StoreMemberDeps = {
   readonly store: Store;
   readonly clock: MemberClock;
   readonly wallNow: () => number;
+  /** Whether this is a member of `join()`. */
+  readonly isReplica: boolean;
   readonly random: Random;
   /** The election window, in milliseconds. */
   readonly electionMinMs: number;
@@ -157,6 +159,7 @@ export class StoreMember {
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
     this.start = new StartRecorder({
       ...{ member, store, clock, wallNow: deps.wallNow },
+      mayBeCopy: deps.isReplica && member.life?.settings.isTemporary !== true,
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.maintenance = new StoreMaintenance(store, clock, member.limits, () =>
@@ -244,6 +247,7 @@ export class StoreMember {
         hashKv: (revision) => this.hashKvAs("maintenance", revision, "only"),
         encryption: (key) => this.encryption.answer(key),
         startRecord: () => this.start.answer(),
+        isSettled: () => this.start.isSettled,
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
           // A refusal would tell the peer that this member serves without a lease on the archive.
@@ -276,7 +280,7 @@ export class StoreMember {
     if (!this.start.isPending) return this.executeNow(command, options);
     return this.start.confirm(options).then(() => {
       // Only a CORRUPT alarm ends the wait early, and it may be disarmed before the command is applied.
-      const mayPass = !this.start.isDue || command.kind === "alarm" || isAuthCommand(command);
+      const mayPass = this.start.isSettled || command.kind === "alarm" || isAuthCommand(command);
       return mayPass ? this.executeNow(command, options) : { ok: false, code: "corrupt" };
     });
   }

@@ -31,7 +31,7 @@ import {
 import { checkRange, checkTxn, isReadOnlyTxn } from "./commands/request-check.ts";
 import { responseBytesInSteps } from "./commands/response-size.ts";
 import { decryptBatch, decryptOutcome } from "./commands/result-decryption.ts";
-import type { StartRecord } from "./commands/start-record.ts";
+import { lostBatchesName, type StartRecord } from "./commands/start-record.ts";
 import { type Decryptor, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
 import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
@@ -293,6 +293,11 @@ export class Store {
   /** The latest start that may have lost writes. @internal */
   get startRecord(): StartRecord {
     return this.state.start.record;
+  }
+
+  /** Whether a restore or recovery may have lost numbers that counters had reserved. @internal */
+  get hasLostBatches(): boolean {
+    return this.sidecar(lostBatchesName) !== null;
   }
 
   /** Running CRC32C of everything applied: equal on all members at the same index. */
@@ -778,6 +783,11 @@ export class Store {
   setStartRecord(record: StartRecord): void {
     this.assertUsable();
     this.state.start.set(record);
+  }
+
+  /** Like {@link leap}, it is only for the first state of a cluster. @internal */
+  markLostBatches(): void {
+    this.setSidecar(lostBatchesName, Uint8Array.of(1));
   }
 
   /**

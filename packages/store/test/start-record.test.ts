@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";
+import { decodeIdleRevisions, encodeIdleRevisions } from "../src/commands/idle-revisions.ts";
 import type { Command } from "../src/commands/request.ts";
 import { decodeStartRecord, encodeStartRecord } from "../src/commands/start-record.ts";
 import { Driver } from "./driver.ts";
@@ -41,4 +42,27 @@ test("the skip after a restore keeps a long history, and cancels a watch from a 
   const latest = `${2 ** 51 + 1}:put a=2`;
   assert.deepEqual([from(2), from(revision + 1)], [["2:put a=1", latest], [latest]]);
   assert.deepEqual(from(revision + 2), [`canceled ${2 ** 51}`]);
+});
+
+test("a watch or read continues from a revision between two skips, but not from a lost one", () => {
+  const driver = new Driver();
+  const skipTo = (revision: number) =>
+    driver.apply({ kind: "compaction", revision, raises: true, keepsHistory: true });
+  const from = (startRevision: number) => driver.drain(driver.watch("a", { startRevision }));
+  const [first, idle, last] = [2 ** 51, 2 ** 51 + 1000, 2 ** 51 + 2000];
+  skipTo(first);
+  driver.put("a", "1");
+  skipTo(idle);
+  skipTo(last);
+  driver.put("a", "2");
+  const latest = [`${last + 1}:put a=2`];
+  assert.deepEqual([from(first + 2), from(idle), from(idle + 1)], [latest, latest, latest]);
+  assert.deepEqual(driver.keys("a", "", { revision: idle }), driver.keys("a", "", { revision: first + 1 }));
+  assert.deepEqual([from(first + 3), from(idle + 2)], [[`canceled ${last}`], [`canceled ${last}`]]);
+});
+
+test("idle revisions: format 1 is stored as these bytes, and a later format is rejected", () => {
+  assert.deepEqual([...encodeIdleRevisions([7, 300])], [1, 7, 172, 2]);
+  assert.deepEqual(decodeIdleRevisions(Uint8Array.of(1, 7, 172, 2)), [7, 300]);
+  assert.throws(() => decodeIdleRevisions(Uint8Array.of(2)), { code: "format" });
 });

@@ -3,6 +3,7 @@
  */
 
 import type { Command } from "commander";
+import { addCounterCommands } from "./application/counter-commands.ts";
 import { addDashboardCommand } from "./application/dashboard-command.ts";
 import { addHoldersCommand } from "./application/holders-command.ts";
 import { addMachineCommands } from "./application/machine-commands.ts";
@@ -51,6 +52,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   addScheduleCommands(program, io);
   addHoldersCommand(program, io);
   addMapCommands(program, io);
+  addCounterCommands(program, io);
   addMachineCommands(program, io);
   addDashboardCommand(program, io);
   program.commandsGroup("Keys, leases and locks:");

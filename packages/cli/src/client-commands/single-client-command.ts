@@ -28,6 +28,7 @@ const clientCommands: ReadonlyMap<string, () => Promise<AddCommands>> = new Map(
   ["schedule", async () => (await import("./application/schedule-commands.ts")).addScheduleCommands],
   ["holders", async () => (await import("./application/holders-command.ts")).addHoldersCommand],
   ["map", async () => (await import("./application/map-commands.ts")).addMapCommands],
+  ["counter", async () => (await import("./application/counter-commands.ts")).addCounterCommands],
   ["machine", async () => (await import("./application/machine-commands.ts")).addMachineCommands],
   ["dashboard", async () => (await import("./application/dashboard-command.ts")).addDashboardCommand],
   ["init", async () => (await import("./members/init-command.ts")).addInitCommand],

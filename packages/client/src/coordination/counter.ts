@@ -1,20 +1,20 @@
 /**
  * A durable counter whose concurrent additions share one write.
  *
- * The store adds where it can. A comparison of the value serves the rest: etcd, encrypted values, the batches of `next`,
+ * The store adds where it can. A comparison of the value serves the rest: etcd, encrypted values, the batches of `next`, raises,
  * and every addition that may be an error.
  */
 
-import { lostRevisionOperand } from "@quorate/etcd-api";
 import { additionMagnitudeMax, type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkInteger, checkOptions } from "../arguments.ts";
 import { archivedWrite } from "../calls/caller.ts";
-import { ClientError } from "../client-error.ts";
+import { ClientError, toClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
+import { BatchGuard, type Ground, noFloor } from "./batch-guard.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
 
@@ -25,9 +25,9 @@ export type NextOptions = {
 };
 
 type Addition = {
+  /** A batch reserves numbers for `next`. The amount of a raise is the least value after it. */
+  readonly kind: "add" | "batch" | "raise";
   readonly amount: number;
-  /** Whether it reserves numbers for `next`. */
-  readonly isBatch: boolean;
   readonly result: PromiseWithResolvers<number>;
 };
 
@@ -50,6 +50,7 @@ export class Counter {
   private readonly coordinator: Coordinator;
   private readonly subject: string;
   private readonly key: string;
+  private readonly guard: BatchGuard;
   /** The state that this process saw last. A write from a wrong guess fails, and returns the right one. */
   private known: Stored = { value: 0, exists: false };
   private waiting: Addition[] = [];
@@ -67,6 +68,7 @@ export class Counter {
     this.name = name;
     this.coordinator = coordinator;
     this.subject = `counter "${name}"`;
+    this.guard = new BatchGuard(coordinator.caller, name, this.key);
   }
 
   /**
@@ -75,10 +77,23 @@ export class Counter {
    */
   async add(amount = 1): Promise<number> {
     checkInteger("the amount", amount, Number.MIN_SAFE_INTEGER);
-    return this.enqueue(amount, false);
+    return this.enqueue("add", amount);
   }
 
-  private enqueue(amount: number, isBatch: boolean): Promise<number> {
+  /**
+   * Sets the counter to `to`, unless it is higher, and lets `next` continue after a restore or recovery. Resolves to the value just
+   * after that. Pass a number above every ID in use, and above the batches that running processes still hold. The call states that
+   * you have checked this, so never make it routinely, as at each start. It is safe to repeat after an error.
+   * @throws {ClientError} `no-quorum`, `busy` or `invalid`.
+   */
+  async raise(to: number): Promise<number> {
+    checkInteger("the number", to, 0);
+    const value = await this.enqueue("raise", to);
+    this.reservedFrom = Math.min(Math.max(this.reservedFrom, to), this.reservedTo);
+    return value;
+  }
+
+  private enqueue(kind: Addition["kind"], amount: number): Promise<number> {
     if (this.waiting.length >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} additions are waiting`);
     this.coordinator.budget.take(additionBytes, `an addition to ${this.subject}`);
@@ -92,7 +107,7 @@ export class Counter {
       this.writing = writing;
     }
     const result = Promise.withResolvers<number>();
-    this.waiting.push({ amount, isBatch, result });
+    this.waiting.push({ kind, amount, result });
     return result.promise;
   }
 
@@ -107,17 +122,17 @@ export class Counter {
 
   /**
    * Returns a number that no other call returns, for use as an ID. Each process reserves a batch of numbers, so the numbers have
-   * gaps and increase only within one process. Never lower a counter that you use with `next`. A counter that does not exist starts
-   * at 1, as it does when temporary replicas start empty.
-   * @throws {ClientError} `failed-precondition` after the store has lost writes, as in a restore, until somebody raises the counter with
-   * `add` or puts its key. Otherwise as `add`.
+   * gaps and increase only within one process. Never lower a counter that you use with `next`. In a new cluster a counter starts
+   * at 1, also when temporary replicas start empty.
+   * @throws {ClientError} `failed-precondition` after the store has lost writes, as in a restore, until somebody calls
+   * {@link raise}. For a counter that the restored data lack, even a new one, `quorate counter raise --missing` is enough. Otherwise as `add`.
    */
   async next(options: NextOptions = {}): Promise<number> {
     checkOptions("a counter's next", options, { batchSize: true });
     const { batchSize = 1_000 } = options;
     checkInteger("batchSize", batchSize, 1, 1_000_000_000);
     while (this.reservedFrom === this.reservedTo) {
-      this.reserving ??= this.enqueue(batchSize, true)
+      this.reserving ??= this.enqueue("batch", batchSize)
         .then((last) => {
           this.reservedFrom = last - batchSize;
           this.reservedTo = last;
@@ -156,12 +171,12 @@ export class Counter {
     const sentMs = clock.now();
     if (sentMs < this.declinedUntilMs || !batcher.isAvailable) return false;
     let [sum, magnitude] = [0, 0];
-    for (const { amount, isBatch } of additions) {
-      if (isBatch) return false;
+    for (const { kind, amount } of additions) {
+      if (kind !== "add") return false;
       sum += amount;
       magnitude += Math.abs(amount);
     }
-    // A put of the same value would count as a raise for `next`.
+    // A put of the same value would count as a raise for `next` of release 0.7.0.
     if (magnitude === 0 || magnitude > additionMagnitudeMax) return false;
     const key = toBytes(this.key);
     let sent = await batcher.add(key, sum);
@@ -194,66 +209,91 @@ export class Counter {
   }
 
   private async writeWithin(deadline: Deadline, all: readonly Addition[]): Promise<void> {
-    const { caller, clock, random, history } = this.coordinator;
-    const { key } = this;
+    const { caller, clock, random } = this.coordinator;
+    const grounds = this.guard.listGrounds();
     let additions = all;
-    for (let conflicts = 0; ; conflicts++) {
-      const { value, exists } = this.known;
-      // An addition that would leave the safe range fails alone.
-      let total = value;
-      const totals = additions.map(({ amount }) =>
-        Number.isSafeInteger(total + amount) ? (total += amount) : null,
-      );
-      const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
-      const hasBatch = additions.some(({ isBatch }) => isBatch);
-      // The store decides, so a batch cannot land in a restored store that this process does not know of yet.
-      const needsRaised = exists && hasBatch;
-      const raised = needsRaised ? [compare.modRevision(key).greaterThan(lostRevisionOperand)] : [];
-      // Any put counts as a raise.
-      const isRead = exists && additions.every(({ amount }) => amount === 0);
-      const sentMs = clock.now();
-      const result = await beginTxn(caller)
-        .if(unchanged, ...raised)
-        .do(isRead ? op.get(key) : op.put(key, String(total)))
-        .else(op.get(key))
-        .commit(hasBatch ? archivedWrite : {});
-      if (result.succeeded) {
-        this.known = { value: total, exists: true };
-        this.yieldToOthers(sentMs);
-        history.noteWrite(key, result.revision);
-        for (const [index, addition] of additions.entries()) {
-          const after = totals[index] ?? null;
-          if (after !== null) addition.result.resolve(after);
-          else
-            addition.result.reject(
-              new ClientError(
-                "invalid",
-                `adding ${addition.amount} would take ${this.subject} beyond the safe integers`,
-              ),
-            );
-        }
-        return;
+    const reject = (kinds: readonly Addition["kind"][], error: ClientError): void => {
+      for (const { kind, result } of additions) if (kinds.includes(kind)) result.reject(error);
+      additions = additions.filter(({ kind }) => !kinds.includes(kind));
+    };
+    for (let conflicts = 0; additions.length > 0;) {
+      const ground = additions.some(({ kind }) => kind === "batch") ? grounds[0] : null;
+      if (ground === undefined) {
+        reject(["batch"], this.guard.rejection(this.known.exists ? this.known.value : null));
+        continue;
       }
-      this.known = this.read(result.results[0]);
-      if (needsRaised && this.known.exists && this.known.value === value) {
-        for (const { isBatch, result: batch } of additions)
-          if (isBatch) batch.reject(this.unraisedError(value));
-        additions = additions.filter(({ isBatch }) => !isBatch);
-        if (additions.length === 0) return;
-      } else if (deadline.leftMs() <= 0)
+      const outcome = await this.tryWrite(additions, ground).catch((error: unknown) => {
+        // A user may be allowed to add, but not to use the guard's keys.
+        const isGuards = additions.some(({ kind }) => kind !== "add");
+        if (!isGuards || toClientError(error).code !== "permission-denied") throw error;
+        reject(["batch", "raise"], explain(error, this.subject, { isWrite: true }));
+        return "denied";
+      });
+      if (outcome === "written") return;
+      if (outcome === "groundless") grounds.shift();
+      if (outcome !== "conflict") continue;
+      conflicts++;
+      if (deadline.leftMs() <= 0)
         throw busyError(
-          `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
+          `${this.subject} is busy: other replicas have changed it ${conflicts} times during one write`,
         );
-      if (conflicts < 4 || random() < 0.5) continue;
+      if (conflicts <= 4 || random() < 0.5) continue;
       await pause(clock, random() * writeIntervalMs * 2, caller.lifetime);
-      this.known = this.read(await get(caller, key, {}));
+      this.known = this.read(await get(caller, this.key, {}));
     }
   }
 
-  private unraisedError(value: number): ClientError {
-    const text = `${this.subject} is at ${value}, but the store may have lost writes in a restore or recovery, so next() could repeat numbers`;
-    const remedy = `raise the counter above every number in use, once: counter(${JSON.stringify(this.name)}).add(AMOUNT), or put its key ${this.key}`;
-    return new ClientError("failed-precondition", text, { remedy });
+  /** One transaction from the known value. `ground` is null if no addition is a batch. */
+  private async tryWrite(
+    additions: readonly Addition[],
+    ground: Ground | null,
+  ): Promise<"written" | "conflict" | "groundless"> {
+    const { caller, clock, history } = this.coordinator;
+    const { key, guard } = this;
+    const { value, exists } = this.known;
+    const hasBatch = ground !== null;
+    const terms = hasBatch ? await guard.termsOf(ground, exists) : { conditions: [], floor: noFloor };
+    if (terms === null) return "groundless";
+    let total = value;
+    const totals = additions.map(({ kind, amount }) => {
+      const base = kind === "batch" ? Math.max(total, terms.floor) : total;
+      const after = kind === "raise" ? Math.max(total, amount) : base + amount;
+      // An addition that would leave the safe range fails alone.
+      return Number.isSafeInteger(after) ? (total = after) : null;
+    });
+    const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
+    const hasRaise = additions.some(({ kind }) => kind === "raise");
+    // For release 0.7.0, any put counts as a raise.
+    const isRead = exists && !hasRaise && additions.every(({ amount }) => amount === 0);
+    const marks = hasRaise ? [op.put(guard.raiseKey, String(total))] : [];
+    const sentMs = clock.now();
+    const result = await beginTxn(caller)
+      .if(unchanged, ...terms.conditions)
+      .do(isRead ? op.get(key) : op.put(key, String(total)), ...marks)
+      .else(op.get(key))
+      .commit(hasBatch || hasRaise ? archivedWrite : {});
+    if (!result.succeeded) {
+      this.known = this.read(result.results[0]);
+      return hasBatch && this.known.exists === exists && this.known.value === value
+        ? "groundless"
+        : "conflict";
+    }
+    this.known = { value: total, exists: true };
+    if (hasBatch) guard.noteHeld(ground);
+    this.yieldToOthers(sentMs);
+    history.noteWrite(key, result.revision);
+    for (const [index, addition] of additions.entries()) {
+      const after = totals[index] ?? null;
+      if (after !== null) addition.result.resolve(after);
+      else
+        addition.result.reject(
+          new ClientError(
+            "invalid",
+            `adding ${addition.amount} would take ${this.subject} beyond the safe integers`,
+          ),
+        );
+    }
+    return "written";
   }
 
   private read(keyValue: KeyValue | null): Stored {

@@ -44,6 +44,16 @@ export function unescapeName(escaped: string): string {
   return escaped.replaceAll(/%2F|%25/g, decodeURIComponent);
 }
 
+/** The key whose value is the floor of the counters that restored data lack. No counter has the empty name. */
+export function counterFloorKey(prefix: string): string {
+  return `${prefix}counter//floor`;
+}
+
+/** The key that each `raise` of a counter writes, and no addition. */
+export function counterRaiseKey(prefix: string, name: string): string {
+  return `${prefix}counter//raised/${escapeName(name)}`;
+}
+
 /** The start of a rate limit's counters for one key in one window, after the limit's name. */
 export function counterPrefix(startMs: number, lengthMs: number, key: string): string {
   return `${startMs}-${lengthMs}/${escapeName(key)}/`;

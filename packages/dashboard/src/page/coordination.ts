@@ -381,5 +381,7 @@ async function readData(api: Api, prefix: string): Promise<Data> {
     readGroups(readable, `${prefix}counter/`, "values"),
     readGroups(readable, `${prefix}rate-limit/`, "values"),
   ]);
-  return { machines, maps, counters, rateLimits };
+  // The empty name holds the floor and the raises.
+  const named = counters.groups.filter(({ name }) => name.length > 0);
+  return { machines, maps, counters: { ...counters, groups: named }, rateLimits };
 }

@@ -4,7 +4,7 @@
 
 import { RowMemory } from "@quorate/budget";
 import type * as etcd from "@quorate/etcd-api";
-import { archivedWriteMetadata, kvService, lostRevisionOperand } from "@quorate/etcd-api";
+import { archivedWriteMetadata, kvService, lostBatchesOperand, lostRevisionOperand } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
 import {
   type Compare,
@@ -12,6 +12,7 @@ import {
   isReadOnlyTxn,
   type RangeResponse,
   type Response,
+  type Store,
   type TxnRequest,
   txnOperationsMax,
 } from "@quorate/store";
@@ -68,9 +69,9 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
       operationsMax === txnOperationsMax ? longestOf(request) <= operationsMax : fits(request, operationsMax);
     if (!isFitting) throw etcdError("tooManyOperations");
     let given = toStoreTxn(request);
-    if (given.compare.some(namesLostRevision)) {
+    if (given.compare.some(namesLoss)) {
       if (storeMember.start.isPending) await storeMember.confirm(core.callOptions(context));
-      given = withLostRevision(given, storeMember.store.startRecord.lostRevision);
+      given = withLoss(given, storeMember.store);
     }
     const { request: storeRequest, unfold } =
       operationsMax > txnOperationsMax ? foldTxn(given) : unfolded(given);
@@ -103,16 +104,18 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   });
 }
 
-function namesLostRevision({ target, number }: Compare): boolean {
-  return number === lostRevisionOperand && target === CompareTarget.mod;
+function namesLoss({ target, number }: Compare): boolean {
+  const isRevision = target === CompareTarget.mod || target === CompareTarget.create;
+  return isRevision && (number === lostRevisionOperand || number === lostBatchesOperand);
 }
 
-/** The log gets an ordinary comparison. The record does not change while a cluster serves. */
-function withLostRevision(request: TxnRequest, number: number): TxnRequest {
-  return {
-    ...request,
-    compare: request.compare.map((one) => (namesLostRevision(one) ? { ...one, number } : one)),
+/** The log gets ordinary comparisons. What the store has lost does not change while a cluster serves. */
+function withLoss(request: TxnRequest, store: Store): TxnRequest {
+  const resolve = (one: Compare): Compare => {
+    if (one.number === lostRevisionOperand) return { ...one, number: store.startRecord.lostRevision };
+    return store.hasLostBatches ? { ...one, number: Number.MAX_SAFE_INTEGER } : one;
   };
+  return { ...request, compare: request.compare.map((one) => (namesLoss(one) ? resolve(one) : one)) };
 }
 
 /** Whether no list is longer than allowed; a nested transaction gets what its parents' longest left over. */

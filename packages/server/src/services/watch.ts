@@ -68,6 +68,8 @@ const pollsMax = 4;
 const progressIntervalMsMin = 100;
 const positionEveryMs = 5000;
 const positionEveryRevisions = 100;
+/** A watch that resumes this far behind has probably met a skip to the clock. */
+const skipRevisionsMin = 10_000;
 /** The random fraction of the interval, so that streams do not all report at once. */
 const progressJitter = 0.1;
 
@@ -133,6 +135,8 @@ class WatchStream {
   private reservedFor: StreamWatch | null = null;
   private isProgressRequested = false;
   private isPositionDue = false;
+  /** The lowest position that the client may have. */
+  private toldRevision = 0;
   private cancelPosition: (() => void) | null = null;
   private isFull = false;
   private isClosed = false;
@@ -160,7 +164,8 @@ class WatchStream {
   async run(requests: AsyncIterable<WatchRequest>): Promise<void> {
     const { signal } = this.context;
     const unsubscribe = this.core.access.onChange(() => this.wakeUp());
-    if (this.context.metadata(watchPosition.metadata) === "true") this.armPosition(this.core.revision);
+    this.toldRevision = this.core.revision;
+    if (this.context.metadata(watchPosition.metadata) === "true") this.armPosition();
     const iterator = requests[Symbol.asyncIterator]();
     try {
       // Not `untilAborted`, which takes memory for as long as the stream is open.
@@ -289,6 +294,15 @@ class WatchStream {
     this.watches.set(id, watch);
     this.keyBytes += keyBytes;
     if (wantsProgress) this.armProgress();
+    // The next skip to the clock compacts all history from before the last.
+    if (
+      this.cancelPosition !== null &&
+      request.startRevision > 0 &&
+      core.revision - request.startRevision > skipRevisionsMin
+    ) {
+      this.toldRevision = Math.min(this.toldRevision, request.startRevision);
+      this.isPositionDue = true;
+    }
     this.control.push(controlResponse(header, id, { created: true }));
   }
 
@@ -510,12 +524,14 @@ class WatchStream {
   }
 
   /** Sends the position well before an automatic compaction reaches the last one, and soon after any other has. */
-  private armPosition(sentRevision: number): void {
+  private armPosition(): void {
     this.cancelPosition = this.core.clock.setTimer(() => {
       const { revision, storeMember } = this.core;
+      const { toldRevision } = this;
       this.isPositionDue =
-        revision - sentRevision >= positionEveryRevisions || storeMember.store.compactRevision > sentRevision;
-      this.armPosition(this.isPositionDue ? revision : sentRevision);
+        revision - toldRevision >= positionEveryRevisions || storeMember.store.compactRevision > toldRevision;
+      if (this.isPositionDue) this.toldRevision = revision;
+      this.armPosition();
       if (this.isPositionDue) this.wakeUp();
     }, positionEveryMs);
   }

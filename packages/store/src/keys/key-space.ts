@@ -58,6 +58,8 @@ export type ReadableKeys = {
   readonly compactRevision: number;
   /** Revision that a reader inside of the running command sees: the coming one as soon as something was written. */
   readonly visibleRevision: number;
+  /** See `idle-revisions.ts`. */
+  readonly idleRevisions: readonly number[];
 };
 
 /**
@@ -73,7 +75,9 @@ export function isSkipped(keys: Omit<ReadableKeys, "visibleRevision">, revision:
  * and members of earlier releases have the narrower rule. Throws `corrupt`.
  */
 export function isPassedOver(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
-  return revision > 1 && keys.revision >= clockRevisionMin && isInGap(keys, revision);
+  const mayBeLost =
+    revision > 1 && keys.revision >= clockRevisionMin && !keys.idleRevisions.includes(revision);
+  return mayBeLost && isInGap(keys, revision);
 }
 
 /** The revision to which a restore has raised the store, given one that it has passed over. Throws `corrupt`. */
@@ -94,6 +98,7 @@ export class KeySpace implements ReadableKeys {
   versions: Versions;
   reader: VersionReader;
   readonly counters: KeySpaceCounters;
+  idleRevisions: readonly number[] = [];
   private readonly buffer: WriteBuffer;
   private readonly lessor: Lessor;
   private readonly counts = new CountCache();
@@ -126,9 +131,9 @@ export class KeySpace implements ReadableKeys {
 
   /** The keys as they are now, through a view that was pinned now. */
   pinned(view: BackendView): ReadableKeys {
-    const { revision, compactRevision } = this;
+    const { revision, compactRevision, idleRevisions } = this;
     const reader = new VersionReader(this.versions.clone(view), this.counts);
-    return { reader, revision, compactRevision, visibleRevision: revision };
+    return { reader, revision, compactRevision, visibleRevision: revision, idleRevisions };
   }
 
   /** What the running command has changed since this was called last. */

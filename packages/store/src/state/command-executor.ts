@@ -56,6 +56,7 @@ export type CommandContext = {
   readonly sink: (event: StoreEvent) => void;
   readonly counts: OperationCounts;
   readonly setStartRecord: (record: StartRecord) => void;
+  readonly noteIdleRevision: () => void;
 };
 
 /** Leaves half of the safe integers for the writes that follow. */
@@ -76,6 +77,7 @@ export class CommandExecutor {
   private readonly authorizer: Authorizer;
   private readonly sink: (event: StoreEvent) => void;
   private readonly setStartRecord: (record: StartRecord) => void;
+  private readonly noteIdleRevision: () => void;
 
   constructor(context: CommandContext) {
     this.keys = context.keys;
@@ -86,6 +88,7 @@ export class CommandExecutor {
     this.authorizer = context.authorizer;
     this.sink = context.sink;
     this.setStartRecord = context.setStartRecord;
+    this.noteIdleRevision = context.noteIdleRevision;
     this.counts = context.counts;
     this.operations = new OperationExecutor(context.keys, context, context.counts);
   }
@@ -166,8 +169,11 @@ export class CommandExecutor {
         return done({ kind: "compaction", revision: counters.revision });
       if (request.revision > raisedRevisionMax) return refused("future-revision");
       // Several members may raise one after the other, and only the first compacts.
-      if (request.keepsHistory)
-        target = isSkipped(this.keys, counters.revision - 1) ? 0 : counters.revision - keptRevisions;
+      if (request.keepsHistory) {
+        const isIdle = isSkipped(this.keys, counters.revision - 1);
+        if (isIdle) this.noteIdleRevision();
+        target = isIdle ? 0 : counters.revision - keptRevisions;
+      }
       // Another cluster may have used the skipped revisions. They count as compacted, which tells its watchers to read again.
       counters.revision = request.revision;
     } else if (target <= counters.compactRevision || isSkipped(this.keys, target))

@@ -10,6 +10,12 @@ import type { Backend } from "../backend/backend.ts";
 import { damagedState } from "../backend/checked-records.ts";
 import { recoverCommit } from "../backend/large-commit.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
+import {
+  decodeIdleRevisions,
+  encodeIdleRevisions,
+  idleRevisionsMax,
+  idleRevisionsName,
+} from "../commands/idle-revisions.ts";
 import type { OperationCounts } from "../commands/operation-executor.ts";
 import {
   decodeStartRecord,
@@ -143,9 +149,27 @@ export function loadState(
     },
   };
   const setStartRecord = start.set;
+  const idleKey = sidecarKey(generation, idleRevisionsName);
+  const storedIdle = readRows.get(idleKey);
+  if (storedIdle !== undefined) keys.idleRevisions = decodeIdleRevisions(storedIdle);
+  const noteIdleRevision = (): void => {
+    // A successor's first revision was never served, and its predecessor may have issued it.
+    if (start.record.due !== null) return;
+    keys.idleRevisions = [...keys.idleRevisions, keys.revision].slice(-idleRevisionsMax);
+    rows.put(idleKey, encodeIdleRevisions(keys.idleRevisions));
+  };
   return {
     ...{ generation, rows, sidecars: readRows, meta, lessor, auth, logouts, keys, sweeper, start },
-    executor: new CommandExecutor({ ...source, keys, meta, authorizer, sink, counts, setStartRecord }),
+    executor: new CommandExecutor({
+      ...source,
+      keys,
+      meta,
+      authorizer,
+      sink,
+      counts,
+      setStartRecord,
+      noteIdleRevision,
+    }),
     compactor: new Compactor(versions, tuning.compactionBatch),
     ownBytes: sweeper.isDone ? null : versions.log.storedBytes + versions.index.storedBytes,
   };

@@ -33,6 +33,7 @@ export type WatchSource = {
   readonly reader: VersionReader;
   readonly revision: number;
   readonly compactRevision: number;
+  readonly idleRevisions: readonly number[];
 };
 
 /** Why a watch was not created. `range-empty` is etcd's "mvcc: watcher range is empty". */
@@ -307,7 +308,7 @@ export class WatchHub {
     const keys = this.source();
     try {
       const end = isPassedOver(keys, start - 1) ? endOfGap(keys, start - 1) : 0;
-      return end === start ? 0 : end;
+      return end === start || keys.idleRevisions.includes(start) ? 0 : end;
     } catch (error) {
       // The watch meets the damage itself.
       if (error instanceof StoreError) return 0;

@@ -57,6 +57,7 @@ export class LastingGrants {
     if (outcome.kind === "ok") {
       if (ids.has(outcome.value)) round.fail("XV12", `the ID ${outcome.value} is given twice`);
       ids.add(outcome.value);
-    } else if (outcome.error.code === "failed-precondition") await round.attempt(counter.add(1));
+    } else if (outcome.error.code === "failed-precondition")
+      await round.attempt(counter.raise(Math.max(0, ...ids)));
   }
 }

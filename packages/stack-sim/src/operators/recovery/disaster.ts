@@ -16,6 +16,7 @@ import type { Recovery, Scene } from "./new-cluster.ts";
 import { clusterNames } from "./new-cluster.ts";
 import { forceNewCluster, rescue } from "./rescue.ts";
 import { restore, takeBackup } from "./restore.ts";
+import { openSurvivingMap } from "./surviving-map.ts";
 import { readKeys, WriteLedger, writeKeys } from "./write-ledger.ts";
 
 export const disasterOperator: Workload = {
@@ -85,12 +86,16 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   round.declareRollback({ reissuesRevisions: bump === 0 });
   await reserveId(round, round.client(application, "root"));
   await provideAllKeys(round);
+  const map = await openSurvivingMap(round, application, label);
   const backup = way === "restore" ? await takeBackup(round, application) : null;
   await round.pace(1000);
   round.note(`losing the cluster; then ${way} with a bump of ${bump} and the token ${names.token}`);
   round.mark(way);
   const lostId = await reserveId(round, round.client(application, "root"));
+  await map.change();
   await lose(round, survivor, others);
+  const mapChecked = map.check();
+  mapChecked.catch(() => undefined);
   await stopWriting();
   const oldArchive = survivor.flags.get("archive");
   // The new cluster needs another archive.
@@ -110,6 +115,7 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   const client = round.client(application, "root", { endpoints });
   await checkRecovered(scene, client, recovery, ledger);
   await checkIds(round, client, lostId);
+  await mapChecked;
   round.noteEffect(way === "force" ? way : way === "restore" ? "snapshot restore" : "rescue");
   // One old member has no quorum. A majority of them would be a second cluster, which nothing can prevent.
   const old = oldMachines.find(({ isEnabled }) => !isEnabled);
@@ -170,14 +176,14 @@ async function checkRecovered(
 /** Takes a number from a counter. An earlier recovery may have blocked it. */
 async function reserveId(round: Round, client: Client): Promise<number> {
   const counter = client.counter(`${round.prefix}ids`);
-  await round.insist(() => counter.add(1));
+  await round.insist(() => counter.raise(0));
   return round.insist(() => counter.next({ batchSize: 1 }));
 }
 
-/** A counter that the recovered data have must give no number before it is raised. */
+/** A counter must give no number before it is raised, even after an addition, and even if the recovered data lack it. */
 async function checkIds(round: Round, client: Client, lostId: number): Promise<void> {
-  const counter = client.counter(`${round.prefix}ids`);
-  if ((await round.insist(() => counter.get())) === 0) return;
+  const counter = client.counter(`${round.prefix}${round.random.pick(["ids", "missing-ids"])}`);
+  if (round.random.chance(500_000)) await round.insist(() => counter.add(1));
   const outcome = await round.attempt(counter.next({ batchSize: 1 }));
   if (outcome.kind === "ok")
     round.fail(
