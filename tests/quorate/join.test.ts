@@ -155,7 +155,11 @@ suite("one replica", () => {
   });
 
   test("compacts large values before they fill the quota, and clears its alarm after deletions", async () => {
-    await using cluster = await join({ server: { quotaBytes: 16 * 1024 * 1024 } });
+    const messages: string[] = [];
+    await using cluster = await join({
+      server: { quotaBytes: 16 * 1024 * 1024 },
+      onStatus: ({ state, message }) => void messages.push(`${state}: ${message}`),
+    });
     const value = "x".repeat(200_000);
     for (let count = 0; count < 250; count++) await cluster.put(`big/${count % 3}`, value);
     const isFull = (key: string): Promise<boolean> =>
@@ -165,8 +169,10 @@ suite("one replica", () => {
       );
     for (let count = 0; !(await isFull(`big/${count}`)); count++);
     await until(async () => (await cluster.maintenance.alarms()).length > 0);
+    await until(() => /^degraded: the store has reached its quota/.test(messages.at(-1) ?? ""));
     await cluster.delete({ prefix: "big/" });
     await until(async () => !(await isFull("big/0")));
+    await until(() => cluster.status().state === "healthy");
   });
 
   test("surfaces a crash of its thread, aborts every signal, and starts again with its data", async () => {

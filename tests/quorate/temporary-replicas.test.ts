@@ -82,6 +82,20 @@ test("the voters follow temporary replicas down to one and up again", async (con
 });
 
 suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
+  test("status() is degraded while a replica with a disk waits for a vacant vote", async (context) => {
+    const { start } = await makeReplicas(context, { expect: 3, server: { autopilot: { stableMs: 2500 } } });
+    const statuses: string[] = [];
+    const onStatus = ({ state, message }: ClusterStatus) => void statuses.push(`${state}: ${message}`);
+    const dataDir = joinPath(scratch(), "0");
+    await (await start(0, [0], { dataDir, expect: 1 })).close();
+    const first = await start(0, [0, 1], { dataDir, onStatus });
+    const second = await start(1, [0, 1], { dataDir: joinPath(scratch(), "1") });
+    await until(() => votersOf(first) === "app-0,app-1" && first.status().state === "healthy");
+    const expected = "degraded: the cluster has 1 of 3 voters; these replicas do not vote yet: app-1";
+    assert.ok(statuses.includes(expected), statuses.join("\n"));
+    await Promise.all([first.close(), second.close()]);
+  });
+
   test("fencing tokens rise after all temporary replicas have stopped, and the keys are gone", async (context) => {
     const { start } = await makeReplicas(context, { expect: 1 });
     const first = await start(0, [0]);

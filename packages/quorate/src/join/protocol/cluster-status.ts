@@ -3,8 +3,21 @@
  */
 
 import type { HoldNotice } from "@quorate/client/embedded";
+import { AlarmType } from "@quorate/etcd-api";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { Member, PeerStatus, Prospects } from "@quorate/member";
+
+/** An alarm never makes the state `unavailable`: renewals work, so holds must not end. */
+const alarmTexts = [
+  [
+    AlarmType.CORRUPT,
+    "the alarm CORRUPT is active, so all replicas reject reads and writes; run quorate doctor for the remedy",
+  ],
+  [
+    AlarmType.NOSPACE,
+    "the store has reached its quota; all replicas reject writes that need room, and new locks, until you delete keys or raise server.quotaBytes",
+  ],
+] as const;
 
 /** The first protocol version of a release whose shared machines log changes. */
 const changeLogProtocol = 8;
@@ -24,7 +37,8 @@ export type ReplicaStatus = {
 /** The health of the cluster, as this replica sees it. */
 export type ClusterStatus = {
   /**
-   * `degraded` means that a voter is down or behind, a volume is full, an election is in progress, or a second cluster is serving.
+   * `degraded` means that a voter is down or behind, a standby with a disk waits for a vacant vote, the quota is reached, the data are
+   * corrupt, a volume is full, an election is in progress, or a second cluster is serving.
    * `unavailable` means that writes fail, because the cluster has no quorum or has lost its lease on the archive.
    */
   readonly state: "healthy" | "degraded" | "unavailable";
@@ -58,8 +72,12 @@ export function withoutMember(message: string): ClusterStatus {
   return { state: "unavailable", message, role: "client", leader: null, failureTolerance: 0, members: [] };
 }
 
-export function statusOf(member: Member<unknown>): ClusterStatus {
-  const { peers, lead, config, hasLostQuorum, isIsolated } = member.status();
+/** `alarms` are the store's active ones. */
+export function statusOf(
+  member: Member<unknown>,
+  alarms: readonly { readonly alarm: number }[] = [],
+): ClusterStatus {
+  const { peers, lead, config, hasLostQuorum, isIsolated, autopilot } = member.status();
   const voters = peers.filter(({ id }) => config.voters.includes(id));
   const failed = voters.filter(({ isHealthy }) => !isHealthy).map(nameOf);
   const lost = voters.filter(({ isHealthy, placement }) => !isHealthy || placement?.departure !== undefined);
@@ -81,7 +99,9 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
     if (leader === undefined || failed.length === voters.length)
       return { state: "degraded", message: "there is no leader at the moment" };
     const problems = [
+      ...alarmTexts.flatMap(([type, text]) => (alarms.some(({ alarm }) => alarm === type) ? [text] : [])),
       ...describeFullVolumes(member, peers),
+      ...(autopilot?.isPaused === false ? describeVacantVotes(peers, voters, autopilot.voters) : []),
       ...(failed.length === 0 ? [] : [`these voters are down or behind: ${failed.toSorted().join(", ")}`]),
     ];
     return { state: problems.length === 0 ? "healthy" : "degraded", message: problems.join("; ") };
@@ -101,6 +121,25 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
     failureTolerance: Math.max(0, Math.ceil(voters.length / 2) - 1 - lost.length),
     members: members.toSorted((one, other) => (one.name < other.name ? -1 : 1)),
   };
+}
+
+/** A temporary standby may be a visitor, which never gets a vote. */
+function describeVacantVotes(
+  peers: readonly PeerStatus[],
+  voters: readonly PeerStatus[],
+  wanted: number,
+): readonly string[] {
+  const waiting = peers.filter(
+    (peer) =>
+      !voters.includes(peer) &&
+      stateOf(peer) === "running" &&
+      peer.placement !== undefined &&
+      peer.placement.isTemporary !== true,
+  );
+  if (voters.length >= wanted || waiting.length === 0) return [];
+  return [
+    `the cluster has ${voters.length} of ${wanted} voters; these replicas do not vote yet: ${waiting.map(nameOf).toSorted().join(", ")}`,
+  ];
 }
 
 /** A full volume never makes the state `unavailable`: reads, renewals and releases work, so holds must not end. */

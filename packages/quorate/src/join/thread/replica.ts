@@ -366,7 +366,7 @@ export class Replica {
     const origin = prospects?.origin;
     this.publish(
       {
-        ...statusOf(member),
+        ...statusOf(member, this.server?.storeMember.store.alarms),
         ...(origin && { origin }),
         holds: {
           tokenFloor: this.tokenFloor,
