@@ -73,8 +73,9 @@ test("Temporal: a map rejects its values, unless a schema reads them back", asyn
 
 test("Temporal: a machine rejects its values as state, input and result", async (rig) => {
   const client = await connect(rig);
+  const initial: { kept: unknown } = { kept: null };
   const definition = defineMachine({
-    initial: { kept: null as unknown },
+    initial,
     commands: {
       take: (state, input: unknown) => void (state.kept = input),
       keep: (state, index: number) => void (state.kept = { at: values[index] }),
