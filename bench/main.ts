@@ -49,7 +49,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     registry: ["the service registry", "[--instances LIST] [--watchers N] [--per-service N] [--seconds N]"],
     replicas: [
       "what a join costs as a cluster of replicas with disks grows",
-      "[--replicas N] [--at-once] [--build DIR]",
+      "[--replicas N] [--at-once N] [--build DIR]",
     ],
     rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
     scrub: ["the CPU time of the background scan for damage", ""],

@@ -20,12 +20,12 @@ const { values } = parseArgs({
   options: {
     build: { type: "string" },
     replicas: { type: "string", default: "30" },
-    "at-once": { type: "boolean", default: false },
+    "at-once": { type: "string", default: "3" },
   },
 });
 const build = readPath(values.build) ?? join(import.meta.dirname, "../..");
-const founders = 3;
-const ports = await freePorts(readNumber("--replicas", values.replicas, founders + 1));
+const startCount = readNumber("--at-once", values["at-once"], 3);
+const ports = await freePorts(readNumber("--replicas", values.replicas, startCount));
 /** The joins of one row. A single one varies too much. */
 const joinsPerRow = 3;
 /** The time after a join that still counts as its cost. */
@@ -79,7 +79,6 @@ async function joinInTurn(): Promise<void> {
     "their log lines": 15,
     "idle, ms/s each": 15,
   });
-  await grow(founders);
   await sleep(idleMs);
   while (replicas.length < ports.length) {
     const first = replicas.length + 1;
@@ -104,24 +103,21 @@ async function joinInTurn(): Promise<void> {
   }
 }
 
-async function joinAtOnce(): Promise<void> {
+async function startAtOnce(): Promise<void> {
   const startMs = performance.now();
-  await grow(ports.length);
-  const seconds = (performance.now() - startMs) / 1000;
+  await grow(startCount);
+  const seconds = formatNumber((performance.now() - startMs) / 1000);
   const all = await Promise.all(replicas.map((one) => one.call("usage")));
-  const each = (field: "cpuMs" | "logLines"): number =>
-    all.reduce((total, one) => total + one[field], 0) / all.length;
-  const print = startTable({
-    replicas: 8,
-    "start, s": 8,
-    "CPU time of each, ms": 20,
-    "log lines of each": 17,
-  });
-  print([`${all.length}`, ...[seconds, each("cpuMs"), each("logLines")].map(formatNumber)]);
+  const each = (field: "cpuMs" | "logLines"): string =>
+    formatNumber(all.reduce((total, one) => total + one[field], 0) / all.length);
+  console.log(
+    `${all.length} replicas started at once in ${seconds} s, each with ${each("cpuMs")} ms of CPU time and ${each("logLines")} log lines.\n`,
+  );
 }
 
 try {
-  await (values["at-once"] ? joinAtOnce() : joinInTurn());
+  await startAtOnce();
+  if (replicas.length < ports.length) await joinInTurn();
   for (const [at, replica] of replicas.entries()) assert.equal(await replica.call("add"), at + 1);
 } finally {
   await Promise.all(replicas.map((replica) => replica.kill()));

@@ -31,20 +31,31 @@ async function count(deployment: Deployment, size: number) {
   return { dials: tcp.dials - dials, writes: tcp.writes - writes, entries: commit() - entries };
 }
 
-for (const size of [10, 30])
-  test(`${size} replicas: most start at once, and the last join costs a fixed amount for each of the others`, () =>
-    simulate(async (deployment) => {
-      deployment.isTemporary = false;
-      await growTo(deployment, 3);
-      await growTo(deployment, size - 1);
-      await deployment.round.sleep(windowMs);
-      const idle = await count(deployment, size - 1);
-      const join = await count(deployment, size);
-      const [dials, writes] = [join.dials / (size - 1), (join.writes - idle.writes) / (size - 1)];
-      assert.ok(dials <= 12, `${dials} dials for each replica`);
-      assert.ok(writes <= 180, `${writes} writes for each replica`);
-      assert.equal(join.entries, 2);
-    }));
+/** Starts all but one replica at once, and checks what the last one's join costs. */
+async function checkLastJoin(deployment: Deployment, size: number): Promise<void> {
+  deployment.isTemporary = false;
+  await growTo(deployment, 3);
+  await growTo(deployment, size - 1);
+  await deployment.round.sleep(windowMs);
+  const idle = await count(deployment, size - 1);
+  const join = await count(deployment, size);
+  const [dials, writes] = [join.dials / (size - 1), (join.writes - idle.writes) / (size - 1)];
+  assert.ok(dials <= 12, `${dials} dials for each replica`);
+  assert.ok(writes <= 180, `${writes} writes for each replica`);
+  assert.equal(join.entries, 2);
+}
+
+test("the 10th replica's join costs a fixed amount for each of the others", () =>
+  simulate((deployment) => checkLastJoin(deployment, 10)));
+
+test("the 32nd replica's join costs the same for each of the others, and the 33rd acts as a client", () =>
+  simulate(async (deployment) => {
+    await checkLastJoin(deployment, 32);
+    const further = deployment.launch();
+    await deployment.until("XO3", () => (further.isReady ? null : "the 33rd replica is not ready"));
+    await further.client.put("key", "value");
+    assert.deepEqual([further.status?.role, further.status?.members.length], ["client", 32]);
+  }));
 
 test("a standby that pings another one seldom still notices its pause, and its return", () =>
   simulate(async (deployment) => {
