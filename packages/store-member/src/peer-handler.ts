@@ -16,6 +16,7 @@ import {
   encodeKvHash,
   encodeLeaseSeconds,
   encodeRenewals,
+  encodeRevision,
   type Neighbour,
 } from "./peer-requests.ts";
 
@@ -31,7 +32,7 @@ export type PeerHandlerDeps = {
   readonly hashKv: (revision: number) => Promise<Result<KvHash>>;
   readonly encryption: (key: EncryptionKeyName) => EncryptionResponse;
   readonly startRecord: () => Promise<Uint8Array>;
-  readonly isSettled: () => boolean;
+  readonly settledRevision: () => number;
   readonly askNeighbour: (who: Neighbour, peer: NodeId, bytes: Uint8Array) => Promise<Uint8Array>;
 };
 
@@ -67,8 +68,8 @@ export async function answerStoreRequest(
       return deps.askNeighbour(request.kind, peer, request.bytes);
     case "start-record":
       return deps.startRecord();
-    case "is-settled":
-      return Uint8Array.of(Number(deps.isSettled()));
+    case "settled-revision":
+      return encodeRevision(deps.settledRevision());
     case "compact-digest":
       return encodeDigest(deps.check.digestAt(request.revision));
   }

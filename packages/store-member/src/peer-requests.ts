@@ -40,8 +40,8 @@ export type StoreRequest =
   | { readonly kind: "encryption"; readonly key: EncryptionKeyName }
   /** To the leader: your start record, once it is no longer due. */
   | { readonly kind: "start-record" }
-  /** From a leader that has just started. The response is 1 if the member serves without a skip to the clock. */
-  | { readonly kind: "is-settled" }
+  /** From a replica that has just started: your revision, or 0 while a skip to the clock may be due. */
+  | { readonly kind: "settled-revision" }
   /** A request to a service that runs beside the store on another member. */
   | { readonly kind: Neighbour; readonly bytes: Uint8Array };
 
@@ -60,7 +60,7 @@ const kinds = {
   diverged: 9,
   archive: 10,
   "start-record": 11,
-  "is-settled": 12,
+  "settled-revision": 12,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -87,7 +87,7 @@ export function encodeStoreRequest(request: StoreRequest): Uint8Array {
       writer.text(request.key.id).block(request.key.check);
       break;
     case "start-record":
-    case "is-settled":
+    case "settled-revision":
       break;
     default:
       writer.varint(request.revision);
@@ -106,7 +106,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   }
   if (kind === kinds["lease-time"]) return { kind: "lease-time", id: readId(reader) };
   if (kind === kinds["start-record"]) return { kind: "start-record" };
-  if (kind === kinds["is-settled"]) return { kind: "is-settled" };
+  if (kind === kinds["settled-revision"]) return { kind: "settled-revision" };
   if (kind === kinds.hash) return { kind: "hash", revision: reader.varint() };
   if (kind === kinds.diverged) return { kind: "diverged", revision: reader.varint() };
   if (kind === kinds.neighbour) return { kind: "neighbour", bytes: reader.rest() };
@@ -224,4 +224,13 @@ function writeId(writer: ByteWriter, id: bigint): void {
 function readId(reader: Reader): bigint {
   const high = BigInt(reader.varint());
   return BigInt.asIntN(64, high * half + BigInt(reader.varint()));
+}
+
+export function encodeRevision(revision: number): Uint8Array {
+  return new ByteWriter().varint(revision).copy();
+}
+
+/** @throws FormatError */
+export function decodeRevision(bytes: Uint8Array): number {
+  return new ByteReader(bytes).varint();
 }

@@ -26,7 +26,7 @@ import {
 } from "@quorate/store";
 import { clockFloor } from "./begin-cluster.ts";
 import { leaderTerm } from "./leader-term.ts";
-import { encodeStoreRequest } from "./peer-requests.ts";
+import { decodeRevision, encodeStoreRequest } from "./peer-requests.ts";
 
 export type StartRecorderDeps = {
   readonly member: Member<Outcome>;
@@ -163,11 +163,18 @@ export class StartRecorder {
     const { member, store, encode } = this.deps;
     const term = leaderTerm(member);
     if (term === 0) await this.askLeader();
-    const [hasKeptRunning] = await Promise.all([
-      term === 0 || this.hasRunningPeer(),
-      this.confirmLog(member.limits.requestTimeoutMs),
-    ]);
+    const served = await this.pollRevisions(term === 0 ? member.lead : null);
+    await this.confirmLog(member.limits.requestTimeoutMs);
     if (this.isDue || this.isCorrupt) return;
+    // Within one history, a member that is current has every revision that another has served.
+    const isOtherHistory = served.some((one) => one > store.revision);
+    if (isOtherHistory && term === 0) {
+      const text =
+        "this replica's data are not its cluster's, as when volumes were restored from different moments; move its data directory away, and start it empty";
+      member.fail(text, new Error(`its revision ${store.revision} is behind the leader's`));
+      return;
+    }
+    const hasKeptRunning = term === 0 || (served.length > 0 && !isOtherHistory);
     const revision = this.nextRevision;
     if (!hasKeptRunning && revision > store.revision) {
       const outcome = await member.proposeUnfenced(encode(skipTo(revision)), term);
@@ -176,17 +183,20 @@ export class StartRecorder {
     this.mayBeCopy = false;
   }
 
-  /** A skip would end the holds of such a member. One of release 0.7.0 cannot report it, and counts as running. */
-  private async hasRunningPeer(): Promise<boolean> {
+  /**
+   * The revisions of the settled members, or of `only`. A skip would end their holds. One of release 0.7.0 cannot report a revision,
+   * and counts as settled.
+   */
+  private async pollRevisions(only: number | null): Promise<number[]> {
     const { member } = this.deps;
-    const request = encodeStoreRequest({ kind: "is-settled" });
+    const request = encodeStoreRequest({ kind: "settled-revision" });
     const reports = member.status().peers.map(async ({ id, protocolVersion }) => {
-      if (id === member.id || protocolVersion === null) return false;
-      if (protocolVersion < pollProtocol) return true;
+      if (id === member.id || id !== (only ?? id) || protocolVersion === null) return 0;
+      if (protocolVersion < pollProtocol) return 1;
       const response = await member.request(id, request, pollTimeoutMs).catch(() => null);
-      return response?.[0] === 1;
+      return response === null ? 0 : decodeRevision(response);
     });
-    return (await Promise.all(reports)).includes(true);
+    return (await Promise.all(reports)).filter((revision) => revision > 0);
   }
 
   /** @throws MemberError */

@@ -247,7 +247,7 @@ export class StoreMember {
         hashKv: (revision) => this.hashKvAs("maintenance", revision, "only"),
         encryption: (key) => this.encryption.answer(key),
         startRecord: () => this.start.answer(),
-        isSettled: () => this.start.isSettled,
+        settledRevision: () => (this.start.isSettled ? store.revision : 0),
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
           // A refusal would tell the peer that this member serves without a lease on the archive.
