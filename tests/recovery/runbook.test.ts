@@ -254,3 +254,18 @@ test("runbook: a backup is restored as a new cluster", async (context) => {
   const revision = Number(/"Revision" : (\d+)/.exec(fields)?.[1]);
   assert.ok(revision >= beforeUs && revision <= Date.now() * 1000, fields);
 });
+
+test("runbook: a volume snapshot is restored as a new cluster", async (context) => {
+  const site = await Site.start(context);
+  await site.works("quorate put greeting hello && quorate get greeting --endpoints n1:2379");
+  await site.end("SIGKILL", "n1", "n2", "n3");
+  const beforeUs = Date.now() * 1000;
+  for (const command of commandsOf("Restore a volume snapshot")) await site.works(command);
+  await site.serve("n1");
+  const fields = await site.works("quorate get greeting -w fields --endpoints n1:2379");
+  assert.match(fields, /hello/);
+  assert.ok(Number(/"Revision" : (\d+)/.exec(fields)?.[1]) >= beforeUs, fields);
+  const guide = readFileSync(resolve(import.meta.dirname, "../../docs/guide-rate-limit.md"), "utf8");
+  for (const [command] of guide.matchAll(/^quorate counter .*$/gm))
+    assert.match(await site.works(`${command} --endpoints n1:2379`), /continue above/);
+});

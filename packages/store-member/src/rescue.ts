@@ -59,6 +59,8 @@ export type NewClusterSettings = {
   readonly name?: string;
   /** The new cluster's token: another one, so that members of the old cluster stay out. */
   readonly newToken: string;
+  /** Keeps the old cluster's ID, as a restored backup does. `newToken` then only gives the member its ID. */
+  readonly keepsToken?: boolean;
   /**
    * The new member's data directory; must be empty or missing. A member can start there only when the rescue is
    * complete.
@@ -386,6 +388,7 @@ async function build(
   draftDir: string,
   {
     newToken,
+    keepsToken = false,
     name: givenName,
     addresses: givenAddresses,
     bumpRevision: bump,
@@ -410,14 +413,18 @@ async function build(
     if (name === "" || addresses.length === 0)
       throw definiteError("invalid", "the survivor does not know its own name and address: give both");
     const self = { id: memberIdOf(newToken, name), name, addresses };
-    const identity = { clusterId: clusterIdOf(newToken), memberId: self.id };
+    const identity = { clusterId: keepsToken ? former : clusterIdOf(newToken), memberId: self.id };
     await writeRegistryBackup(
       host.disk,
       draftDir,
       registryBackupOf(host.disk, dataDir, [{ id: memberId, name }]),
     );
     const floor = floorOf(bump);
-    const beginning = beginningOf(store, { birth: randomIncarnation(host.random), former, floor });
+    const beginning = beginningOf(store, {
+      birth: randomIncarnation(host.random),
+      former: keepsToken ? null : former,
+      floor,
+    });
     const made = await withNewLog(host, pathsOf(draftDir).logDir, identity, (target) =>
       rescue(source, target, machine, self, memberLimitsDefault.sessionsMax, beginning),
     );

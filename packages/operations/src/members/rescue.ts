@@ -1,7 +1,7 @@
 /**
  * Creates a new cluster from the data of surviving members, after the majority of a cluster is permanently lost.
  *
- * Both clusters must never run at once. The new cluster therefore has its own token and directory, which keeps the old members
+ * Both clusters must never run at once. The new cluster therefore has its own directory, and its own token or incarnation, which keeps the old members
  * out, and the rescue stops if an old member still responds.
  */
 
@@ -34,6 +34,8 @@ export type RescueOptions = Pick<OperationOptions, "signal"> &
     readonly newDataDir: string;
     /** The token of the new cluster. Default: a random one. */
     readonly newToken?: string;
+    /** Keep the old cluster's token, so that empty members join with their usual settings. Default: false. */
+    readonly keepsToken?: boolean;
     /** The new member's name and its peer addresses as `host:port`. Default: the survivor's. */
     readonly name?: string;
     readonly addresses?: readonly string[];
@@ -122,6 +124,7 @@ function newCluster(options: RescueOptions, signal: AbortSignal): NewClusterSett
     signal,
     newToken: options.newToken ?? `rescued-${hostOf(options).randomHex(6)}`,
     ...(bumpRevision === undefined ? {} : { bumpRevision: checkInteger("bumpRevision", bumpRevision, 0) }),
+    ...(options.keepsToken === true && { keepsToken: true }),
     ...(name === undefined ? {} : { name }),
     ...(addresses === undefined ? {} : { addresses }),
   };

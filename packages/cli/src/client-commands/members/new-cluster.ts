@@ -15,6 +15,7 @@ import type { Output } from "../output/output.ts";
 
 export const newClusterFlags = {
   "initial-cluster-token": text("token", "token of the new cluster (default: random)"),
+  "keep-token": toggle("keep the old cluster's token, so that empty members join with their usual settings"),
   name: text("name", "name of the new member (default: the survivor's)"),
   "initial-advertise-peer-urls": text("urls", "peer URLs of the new member (default: the survivor's)"),
   "bump-revision": integer(
@@ -38,7 +39,10 @@ export function rescueOptions(
     throw badArguments(`--bump-revision ${bumpRevision}: give a positive number, or 0 for none`);
   if (/[=,\s]/.test(flags.name))
     throw badArguments(`--name ${flags.name}: a member's name has no "=", comma or space`);
+  if (flags["keep-token"] && flags["initial-cluster-token"] !== "")
+    throw badArguments("give either --keep-token or --initial-cluster-token");
   return {
+    ...(flags["keep-token"] && { keepsToken: true }),
     ...(Number.isNaN(bumpRevision) ? {} : { bumpRevision }),
     signal,
     ignoreResponding: flags["despite-answers"],
@@ -69,17 +73,22 @@ Is the majority of the old cluster permanently lost? Type yes to create the new 
   refusal: "not confirmed; nothing was created",
 };
 
+/** The new cluster's token, as part of a sentence. */
+export function describeToken({ newToken, keepsToken }: NewClusterSettings): string {
+  return keepsToken === true ? "the old token" : `the token ${newToken}`;
+}
+
 /** Prints the result of the rescue. */
 export function showReport(output: Output, report: StoreRescueReport, cluster: NewClusterSettings): void {
   const { self, index, newTerm, revision } = report;
-  const { newToken: token, newDataDir: dataDir, bumpRevision = null } = cluster;
+  const { newDataDir: dataDir, bumpRevision = null } = cluster;
   output.show({
     simple() {
       output.line("");
-      output.line(`new cluster with the token ${token}: member ${self.name}, revision ${revision}`);
+      output.line(`new cluster with ${describeToken(cluster)}: member ${self.name}, revision ${revision}`);
     },
     json: () => ({
-      token,
+      token: cluster.keepsToken === true ? null : cluster.newToken,
       name: self.name,
       memberId: hex(BigInt(self.id)),
       index,
@@ -94,12 +103,13 @@ export function showReport(output: Output, report: StoreRescueReport, cluster: N
 /** How to start the new cluster and add members to it. `peerUrls`: the value of `--initial-advertise-peer-urls`. */
 export function nextSteps(
   { self }: StoreRescueReport,
-  { newToken, newDataDir }: NewClusterSettings,
+  { newToken, keepsToken, newDataDir }: NewClusterSettings,
   found: StoreSurvey,
   peerUrls: string,
 ): string {
   const flags = [
-    ...["--data-dir", newDataDir, "--initial-cluster-token", newToken],
+    ...["--data-dir", newDataDir],
+    ...(keepsToken === true ? [] : ["--initial-cluster-token", newToken]),
     ...(self.name === found.self?.name ? [] : ["--name", self.name]),
     ...(peerUrls === "" ? [] : ["--initial-advertise-peer-urls", peerUrls]),
   ];

@@ -21,7 +21,7 @@ import { hex } from "../output/go-text.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
 import { runOperation } from "../run-operation.ts";
 import { revisionNote } from "../snapshots/revision-note.ts";
-import { newClusterFlags, nextSteps, rescueOptions, showReport } from "./new-cluster.ts";
+import { describeToken, newClusterFlags, nextSteps, rescueOptions, showReport } from "./new-cluster.ts";
 
 const details = `Use this only if a majority of the members is permanently lost. If you can restart a majority, do that
 instead: no data are lost then.
@@ -174,7 +174,7 @@ function planOf(
     ...all.flatMap(({ damage }) => (damage === null ? [] : [messageOf(damage)])),
     ...missing,
     `plan: a new cluster of one member, ${cluster.name ?? self?.name ?? "without a name"}, from a copy of ${from}`,
-    `      in ${cluster.newDataDir}, with the token ${cluster.newToken}`,
+    `      in ${cluster.newDataDir}, with ${describeToken(cluster)}`,
     revisionNote(cluster),
   ];
 }
