@@ -1,16 +1,18 @@
 /**
  * A map that lists its entries in the store's order of keys, that of their UTF-8 bytes.
  *
- * The keys are also kept in sorted chunks, so that an insertion moves few of them and an iterator starts at once.
+ * The entries are also kept in sorted chunks, so that an insertion moves few of them and an iterator starts at once.
  */
+
+type Entry<Value> = { readonly key: string; value: Value };
 
 const chunkKeysMax = 512;
 
 /** See the top of this file. As with a `Map`, an open iterator skips what is deleted, and reaches what is added after its position. */
 export class SortedMap<Value> {
-  private readonly byKey = new Map<string, Value>();
+  private readonly byKey = new Map<string, Entry<Value>>();
   /** None is empty. */
-  private readonly chunks: string[][] = [];
+  private readonly chunks: Entry<Value>[][] = [];
   /** How often a key was added or removed. */
   private moves = 0;
 
@@ -19,7 +21,7 @@ export class SortedMap<Value> {
   }
 
   get(key: string): Value | undefined {
-    return this.byKey.get(key);
+    return this.byKey.get(key)?.value;
   }
 
   has(key: string): boolean {
@@ -27,13 +29,15 @@ export class SortedMap<Value> {
   }
 
   set(key: string, value: Value): void {
-    const { size } = this;
-    if (this.byKey.set(key, value).size === size) return;
+    const known = this.byKey.get(key);
+    if (known !== undefined) return void (known.value = value);
+    const entry = { key, value };
+    this.byKey.set(key, entry);
     this.moves++;
     const [index, at] = this.after(key);
     const chunk = this.chunks[index];
-    if (chunk === undefined) return void this.chunks.push([key]);
-    chunk.splice(at, 0, key);
+    if (chunk === undefined) return void this.chunks.push([entry]);
+    chunk.splice(at, 0, entry);
     if (chunk.length > chunkKeysMax) this.chunks.splice(index + 1, 0, chunk.splice(chunkKeysMax / 2));
   }
 
@@ -41,31 +45,31 @@ export class SortedMap<Value> {
     if (!this.byKey.delete(key)) return;
     this.moves++;
     const [index, at] = this.after(key);
-    const chunk = this.chunks[index] as string[];
+    const chunk = this.chunks[index] as Entry<Value>[];
     chunk.splice(at - 1, 1);
     if (chunk.length === 0) this.chunks.splice(index, 1);
   }
 
   keys(): Generator<string, undefined, undefined> {
-    return this.list((key) => key);
+    return this.list(({ key }) => key);
   }
 
   values(): IterableIterator<Value> {
-    return this.list((key) => this.byKey.get(key) as Value);
+    return this.list(({ value }) => value);
   }
 
   entries(): IterableIterator<[string, Value]> {
-    return this.list((key) => [key, this.byKey.get(key) as Value]);
+    return this.list(({ key, value }) => [key, value]);
   }
 
-  private *list<Item>(itemOf: (key: string) => Item): Generator<Item, undefined, undefined> {
+  private *list<Item>(itemOf: (entry: Entry<Value>) => Item): Generator<Item, undefined, undefined> {
     for (let index = 0, at = 0; index < this.chunks.length;) {
-      const key = this.chunks[index]?.[at++];
-      if (key === undefined) [index, at] = [index + 1, 0];
+      const entry = this.chunks[index]?.[at++];
+      if (entry === undefined) [index, at] = [index + 1, 0];
       else {
         const { moves } = this;
-        yield itemOf(key);
-        if (this.moves !== moves) [index, at] = this.after(key);
+        yield itemOf(entry);
+        if (this.moves !== moves) [index, at] = this.after(entry.key);
       }
     }
   }
@@ -73,9 +77,9 @@ export class SortedMap<Value> {
   /** The chunk that a key belongs in, and the place of the first greater key there, which may be the chunk's end. */
   private after(key: string): [number, number] {
     const { chunks } = this;
-    const index = Math.max(0, countUpTo(key, chunks.length, (at) => chunks[at]?.[0] as string) - 1);
+    const index = Math.max(0, countUpTo(key, chunks.length, (at) => chunks[at]?.[0]?.key as string) - 1);
     const chunk = chunks[index] ?? [];
-    return [index, countUpTo(key, chunk.length, (at) => chunk[at] as string)];
+    return [index, countUpTo(key, chunk.length, (at) => chunk[at]?.key as string)];
   }
 }
 
