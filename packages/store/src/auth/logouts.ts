@@ -30,7 +30,8 @@ export class Logouts {
   constructor(rows: Rows, generation: number) {
     this.rows = rows;
     this.generation = generation;
-    for (const _key of this.expiryKeys(Number.MAX_SAFE_INTEGER + 1)) this.count++;
+    const keys = this.expiryKeys(Number.MAX_SAFE_INTEGER + 1);
+    while (keys.next().done !== true) this.count++;
   }
 
   /** Throws `corrupt`. */
