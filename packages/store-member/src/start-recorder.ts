@@ -41,7 +41,7 @@ export type StartRecorderDeps = {
 const retryMs = 100;
 /** How long a leader waits for a connected member to report that it has kept running. */
 const pollTimeoutMs = 1000;
-/** The peer protocol that has that request. */
+/** The peer protocol that has that request, and the skip that keeps all history. */
 const pollProtocol = 8;
 
 /** See the top of this file. */
@@ -177,7 +177,10 @@ export class StartRecorder {
     const hasKeptRunning = term === 0 || (served.length > 0 && !isOtherHistory);
     const revision = this.nextRevision;
     if (!hasKeptRunning && revision > store.revision) {
-      const outcome = await member.proposeUnfenced(encode(skipTo(revision)), term);
+      const isKnown = member
+        .status()
+        .peers.every(({ id, protocolVersion }) => id === member.id || (protocolVersion ?? 0) >= pollProtocol);
+      const outcome = await member.proposeUnfenced(encode(skipTo(revision, isKnown ? "all" : true)), term);
       if (!outcome.ok && outcome.code === "corrupt") return;
     }
     this.mayBeCopy = false;
@@ -207,6 +210,6 @@ export class StartRecorder {
   }
 }
 
-function skipTo(revision: number): Command {
-  return { kind: "compaction", revision, raises: true, keepsHistory: true };
+function skipTo(revision: number, keepsHistory: true | "all" = true): Command {
+  return { kind: "compaction", revision, raises: true, keepsHistory };
 }

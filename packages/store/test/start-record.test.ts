@@ -66,3 +66,20 @@ test("idle revisions: format 1 is stored as these bytes, and a later format is r
   assert.deepEqual(decodeIdleRevisions(Uint8Array.of(1, 7, 172, 2)), [7, 300]);
   assert.throws(() => decodeIdleRevisions(Uint8Array.of(2)), { code: "format" });
 });
+
+test("the skip that keeps all history is stored as these bytes, and compacts nothing", () => {
+  const skip = (revision: number): Command => ({
+    kind: "compaction",
+    revision,
+    raises: true,
+    keepsHistory: "all",
+  });
+  const bytes = Uint8Array.of(1, 68, 1, 3, 1, 172, 2);
+  assert.deepEqual([[...encodeCommand(skip(300))], decodeCommand(bytes)], [[...bytes], skip(300)]);
+  const driver = new Driver();
+  for (const revision of [2 ** 51, 2 ** 51 + 1e6, 2 ** 51 + 2e6]) {
+    driver.apply(skip(revision));
+    driver.put("a");
+  }
+  assert.equal(driver.drain(driver.watch("a", { startRevision: 2 ** 51 + 1 })).length, 3);
+});

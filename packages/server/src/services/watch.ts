@@ -294,7 +294,7 @@ class WatchStream {
     this.watches.set(id, watch);
     this.keyBytes += keyBytes;
     if (wantsProgress) this.armProgress();
-    // The next skip to the clock compacts all history from before the last.
+    // The next skip to the clock may compact all history from before the last.
     if (
       this.cancelPosition !== null &&
       request.startRevision > 0 &&

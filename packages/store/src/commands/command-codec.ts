@@ -80,6 +80,9 @@ const retentionFormat = 1;
 /** The same for an `add`. */
 const addMark = -2;
 const addFormat = 1;
+/** The same for a skip that keeps all history. */
+const wholeSkipMark = -3;
+const wholeSkipFormat = 1;
 
 /** Kinds of principals. The numbers are stored. */
 const PrincipalKind = { system: 1, user: 2 } as const;
@@ -176,6 +179,10 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         writer.block(key).varint(modRevision).block(value);
       break;
     case "compaction":
+      if (command.keepsHistory === "all") {
+        writer.u8(Kind.skip).signed(wholeSkipMark).u8(wholeSkipFormat).varint(command.revision);
+        break;
+      }
       writer
         .u8(command.keepsHistory ? Kind.skip : command.raises ? Kind.raise : Kind.compaction)
         .signed(command.revision);
@@ -407,6 +414,7 @@ function readCommand(reader: ByteReader): Command {
       const revision = reader.signed();
       if (revision === tokenEndMark && reader.remaining > 0) return readTokenEnd(reader);
       if (revision === addMark && reader.remaining > 0) return readAdd(reader);
+      if (revision === wholeSkipMark && reader.remaining > 0) return readWholeSkip(reader);
       if (revision !== 0 || reader.remaining === 0)
         return { kind: "compaction", revision, raises: true, keepsHistory: true };
       const { atMs, lostRevision } = decodeStartRecord(reader.keptBlock());
@@ -466,6 +474,16 @@ function readTokenEnd(reader: ByteReader): Command {
 function checkLogoutFormat(format: number, supported: number): void {
   if (format !== supported)
     throw new StoreError("format", `a logout has format ${format}, but this version supports ${supported}`);
+}
+
+function readWholeSkip(reader: ByteReader): Command {
+  const format = reader.u8();
+  if (format !== wholeSkipFormat)
+    throw new StoreError(
+      "format",
+      `a skip has format ${format}, but this version supports ${wholeSkipFormat}`,
+    );
+  return { kind: "compaction", revision: reader.varint(), raises: true, keepsHistory: "all" };
 }
 
 function readAdd(reader: ByteReader): AddCommand {

@@ -136,8 +136,12 @@ export type CompactionRequest = {
   readonly revision: number;
   /** Skips to the revision first. Does nothing if the store has reached it. @internal */
   readonly raises?: true;
-  /** With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip. @internal */
-  readonly keepsHistory?: true;
+  /**
+   * With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip. `all` needs peer
+   * protocol 8 on every member.
+   * @internal
+   */
+  readonly keepsHistory?: true | "all";
 };
 
 /** Replaces the start record (`start-record.ts`), which is no longer due then. @internal */

@@ -169,10 +169,10 @@ export class CommandExecutor {
         return done({ kind: "compaction", revision: counters.revision });
       if (request.revision > raisedRevisionMax) return refused("future-revision");
       // Several members may raise one after the other, and only the first compacts.
-      if (request.keepsHistory) {
+      if (request.keepsHistory !== undefined) {
         const isIdle = isSkipped(this.keys, counters.revision - 1);
         if (isIdle) this.noteIdleRevision();
-        target = isIdle ? 0 : counters.revision - keptRevisions;
+        target = isIdle || request.keepsHistory === "all" ? 0 : counters.revision - keptRevisions;
       }
       // Another cluster may have used the skipped revisions. They count as compacted, which tells its watchers to read again.
       counters.revision = request.revision;
