@@ -169,7 +169,7 @@ suite("one replica", () => {
       );
     for (let count = 0; !(await isFull(`big/${count}`)); count++);
     await until(async () => (await cluster.maintenance.alarms()).length > 0);
-    await until(() => /^degraded: the store has reached its quota/.test(messages.at(-1) ?? ""));
+    await until(() => messages.at(-1)?.startsWith("degraded: the store has reached its quota"));
     await cluster.delete({ prefix: "big/" });
     await until(async () => !(await isFull("big/0")));
     await until(() => cluster.status().state === "healthy");

@@ -40,7 +40,7 @@ test("token-end: a retention is stored within the digest's block, and a later fo
     [[...encodeCommand(stored(7, 9, 4))], decodeCommand(bytes)],
     [[...bytes], stored(7, 9, 4)],
   );
-  assert.throws(() => decodeCommand(bytes.with(-3, 2)), { code: "format" });
+  assert.throws(() => decodeCommand(bytes.with(bytes.length - 3, 2)), { code: "format" });
 });
 
 test("token-end: later logouts drop only those of expired tokens, and leave at least 1,000", () => {

@@ -30,8 +30,10 @@ export async function isInHistory(
 ): Promise<boolean> {
   const { size } = entries;
   const minModRevision =
-    extent === "all" ? 0 : entries.values().reduce((max, { modRevision }) => Math.max(max, modRevision), 0);
-  const expected = new Map(entries.entries().filter(([, entry]) => entry.modRevision >= minModRevision));
+    extent === "all"
+      ? 0
+      : [...entries.values()].reduce((max, { modRevision }) => Math.max(max, modRevision), 0);
+  const expected = new Map([...entries].filter(([, entry]) => entry.modRevision >= minModRevision));
   let count: number | undefined;
   try {
     for await (const page of rangePages(call, rangeRequest({ prefix }, { revision, minModRevision }))) {
