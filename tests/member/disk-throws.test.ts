@@ -6,7 +6,7 @@ import { mkdirSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { memberIdOf } from "@quorate/member";
 import { rescueMember } from "@quorate/member/node";
-import { until } from "@quorate/testkit";
+import { freePort, until } from "@quorate/testkit";
 import { errorOf, itemsOf, type ListMember, listMachine, names, ownMembers, patient } from "./own-members.ts";
 
 const options = { timeout: 60_000 };
@@ -168,5 +168,39 @@ test(
     });
     const a = await cluster.start("a", machine, { peers: { a: "127.0.0.1:26120" } });
     assert.deepEqual(await itemsOf(a), ["first", "second", "third"]);
+  },
+);
+
+test("a voter can be replaced while a throw waits for it", options, async (context) => {
+  const { cluster, all } = await three(context);
+  const [a, , c] = all;
+  await c.stop();
+  const bad = assert.rejects(a.propose("bad", patient), rejected);
+  await until(() => isRefused(a));
+  await assert.rejects(a.propose("next", { timeoutMs: 100 }), {
+    message: new RegExp(`c \\(ID ${c.member.id}\\)`),
+  });
+  const peers = { ...cluster.peers, d: `127.0.0.1:${await freePort()}` };
+  const [d] = await Promise.all([
+    cluster.start("d", listMachine(), { peers, join: true }),
+    a.member.replaceMember(c.member.id, { id: memberIdOf("quorate", "d"), name: "d", addresses: [peers.d] }),
+  ]);
+  await bad;
+  assert.deepEqual(await itemsOf(d), ["first"]);
+});
+
+test(
+  "a throw fails alone although the members restarted before their first command",
+  options,
+  async (context) => {
+    const cluster = await ownMembers(context);
+    const first = await Promise.all(names.map((name) => cluster.start(name, listMachine())));
+    await Promise.all(first.map(itemsOf));
+    await Promise.all(first.map((one) => one.stop()));
+    const [a] = await Promise.all([cluster.start("a", listMachine()), cluster.start("b", listMachine())]);
+    const bad = assert.rejects(a.propose("bad", patient), rejected);
+    await until(() => isRefused(a));
+    await cluster.start("c", listMachine());
+    await bad;
   },
 );

@@ -254,12 +254,21 @@ test("deep comparisons and copies see the entries of a Map or Set of the state",
       plain: ({ set }) => [isDeepStrictEqual(new Set([1]), set), isDeepStrictEqual(set, new Set([2]))],
       copied: ({ set, other }) => [[...set], new Set([2]).union(set), new Set(set), new Map(other.map)],
       shown: ({ set }) => [Object.prototype.toString.call(set), set instanceof Set, inspect(set)],
+      borrowed: ({ other }) => Map.prototype.get.call(other.map, 1) as unknown,
+      borrowedLater: ({ set }) => void (set.constructor === Set && Set.prototype.add.call(set, 2)),
+      consuming: ({ set }, items: number[]) => [items.shift(), isDeepStrictEqual(set, new Set(items))],
       cloned: ({ set }) => structuredClone(set),
     },
   });
   const a = await (await makeCluster(context)).typed("a", machine);
   assert.equal(await a.propose("nested"), false);
-  assert.equal(await a.read((state) => isDeepStrictEqual(state.one, state.other)), false);
+  await assert.rejects(
+    a.read((state) => isDeepStrictEqual(state.one, state.other)),
+    /compare copies/,
+  );
+  await assert.rejects(a.propose("borrowed"), /incompatible receiver/);
+  await assert.rejects(a.propose("borrowedLater"), /not through its class/);
+  assert.deepEqual(await a.propose("consuming", [0, 1]), [0, true]);
   assert.equal(await a.propose("changed"), true);
   assert.deepEqual(await a.propose("plain"), [true, false]);
   assert.deepEqual(await a.propose("copied"), [[1], new Set([1, 2]), new Set([1]), new Map([[1, 2]])]);

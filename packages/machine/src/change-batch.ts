@@ -19,7 +19,7 @@ import { readCommand } from "./machine-format.ts";
 import { encodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";
 import { draftOf, queryDraft, Transaction } from "./transaction.ts";
 import { Encoder, isPrimitive, writePrimitive } from "./value-codec.ts";
-import type { Draft } from "./view.ts";
+import { type Draft, withClasses } from "./view.ts";
 
 export const resultBytesMax = 1024 * 1024;
 export const changesBytesMax = 64 * 1024 * 1024;
@@ -115,7 +115,14 @@ export class ChangeBatch {
     // A command that shrinks a full state may have an ID too.
     const hasMemory = this.roomBytes > 0 || ledger.heapBytes + this.idHeapBytes < this.options.spareBytes / 2;
     if (id !== "" && !ledger.hasRoom(id, ageMs, hasMemory)) return rejected(name, "ids-full");
-    const ran = this.run(name, input);
+    const ran = withClasses(
+      () => this.run(name, input),
+      () => {
+        this.thrown.delete(this.commands.length);
+        // The first run may have changed its input.
+        return this.run(name, readCommand(new ByteReader(encoded)).input);
+      },
+    );
     if (typeof ran === "string") return rejected(name, ran);
     const { outcome, changes } = ran;
     const command = { name, outcome, id, check, input: changes && inputBytes, changes: changes ?? noBytes };

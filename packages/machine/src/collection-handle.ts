@@ -1,5 +1,6 @@
 /**
- * What a command or a query gets for a Map or Set of the state. Node's deep comparisons take no proxy for a collection, and would ignore
+ * What a command gets for a Map or Set of the state once it has asked for the class of one.
+ * Node's deep comparisons take no proxy for a collection, and would ignore
  * its entries. So this is a real one, whose prototype passes every read and write of a property to the handler of a proxy.
  *
  * Its only own entry leads to that handler. The entry is a function, so that `structuredClone` fails and does not return an empty copy.
@@ -32,6 +33,12 @@ export function collectionHandle(target: object, handler: Handler): object {
   return target instanceof Map
     ? (Object.setPrototypeOf(new Map().set(entry, null), mapPrototype) as object)
     : (Object.setPrototypeOf(new Set().add(entry), setPrototype) as object);
+}
+
+/** @throws TypeError if a built-in method has changed the handle itself, as `Map.prototype.set.call` does */
+export function checkUntouched(handle: object): void {
+  if (Reflect.get(handle instanceof Map ? Map.prototype : Set.prototype, "size", handle) !== 1)
+    throw new TypeError("call the methods of a Map or Set in the state on it, and not through its class");
 }
 
 /** Reverses {@link collectionHandle}; undefined for any other object. */

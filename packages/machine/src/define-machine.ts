@@ -114,8 +114,9 @@ const versionMax = 1_000_000;
  * - A `Buffer` becomes a `Uint8Array`. The order of keys, shared references and cycles survive a snapshot.
  * - Functions, symbols, class instances, holes in arrays, and objects as `Map` keys or `Set` elements are rejected with their path. A
  *   command that stores or returns one fails like a command that throws.
- * - The state is behind proxies, which `structuredClone` and `Object.freeze` reject. They stop working when the command or query
- *   returns, also as properties of a thrown error.
+ * - The state is behind proxies, which `structuredClone` and `Object.freeze` reject, and in a query `isDeepStrictEqual` of a `Map` or
+ *   `Set` too. A command that asks for the class of one, as that function does, is undone and runs again. The proxies stop working when
+ *   the command or query returns, also as properties of a thrown error.
  * - Copy a module's constant before a command stores and changes it.
  * - Keep large collections in a `Map`, `Set` or array, because JavaScript lists the keys of a plain object in one slow step.
  * @throws MemberError `invalid`

@@ -48,7 +48,7 @@ import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "./state
 import { StateReaders } from "./state-readers.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
-import { asInRelease } from "./view.ts";
+import { withClasses, withoutStackCheck } from "./view.ts";
 
 type SwitchRequest = Extract<MachineRequest, { kind: "switch" }>;
 
@@ -195,8 +195,14 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         this.ledger.advance(request.stampMs ?? 0);
         const checksum = this.comparison.state === null ? undefined : new EffectChecksum();
         const run = (): MachineOutcome =>
-          this.execute(request, index, undefined, request.stampMs !== undefined, checksum);
-        const outcome = claim === null && checksum === undefined ? asInRelease("0.6.0", run) : run();
+          this.execute(
+            request,
+            index,
+            undefined,
+            request.stampMs !== undefined,
+            checksum && { checksum, entry: data },
+          );
+        const outcome = claim === null && checksum === undefined ? withoutStackCheck(run) : run();
         // Error texts differ between engines, so only the kind of a failure counts.
         this.comparison.add(
           index,
@@ -227,7 +233,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     index: number,
     accepts?: (changes: Changes) => boolean,
     hasTime = true,
-    checksum?: EffectChecksum,
+    compared?: { readonly checksum: EffectChecksum; readonly entry: Uint8Array },
   ): MachineOutcome {
     const { id, check = 0 } = command;
     this.noteChange();
@@ -239,10 +245,12 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     const context = hasTime
       ? { index, nowMs: this.ledger.nowMs }
       : (Object.defineProperty({ index }, "nowMs", missingTime) as CommandContext);
-    // Members of 0.7.0 may run the entries that precede the first mark.
-    const outcome = asInRelease(checksum === undefined ? "0.7.0" : null, () =>
-      this.run(command, context, accepts, checksum),
-    );
+    const run = (given = command): MachineOutcome => this.run(given, context, accepts, compared?.checksum);
+    // Members of 0.7.0 may run the entries that precede the first mark. A first run may have changed its input.
+    const outcome =
+      compared === undefined
+        ? run()
+        : withClasses(run, () => run(decodeEntry(compared.entry).request as LoggedCommand));
     if (id !== undefined && (outcome.kind === "returned" || outcome.kind === "threw"))
       this.ledger.record(id, check, encodeOutcomes([outcome]));
     return outcome;

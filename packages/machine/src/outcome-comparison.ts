@@ -110,12 +110,13 @@ export class OutcomeComparison {
     if (round === undefined) return;
     if (!round.reports.has(member)) round.reports.set(member, sum);
     const decision = decide(round, voters);
-    let problem: keyof typeof problems | null = null;
-    if (member === this.self && sum !== round.sum) problem = "replay";
-    else if (decision === "open") return;
-    else if (decision !== round.sum) problem = decision === "split" ? "split" : "minority";
-    if (problem !== null && this.self !== null)
+    // An earlier process of this member may have reported another checksum. The majority decides which one was right.
+    if (decision === "open") return;
+    if (decision !== round.sum && this.self !== null) {
+      const isReplay = (round.reports.get(this.self) ?? round.sum) !== round.sum;
+      const problem = isReplay ? "replay" : decision === "split" ? "split" : "minority";
       throw new DifferenceError(`${subjectOf(topic, rounds, round)} ${problems[problem]}`);
+    }
     rounds.confirmedIndex = index;
     rounds.open = rounds.open.filter((one) => one.index > index);
   }
@@ -125,7 +126,7 @@ const rescueRemedy =
   "make the commands deterministic, and build a new cluster from one member with rescueMember()";
 
 const problems = {
-  replay: `differ from those that this member has logged for them. Its data are kept. If a deploy has changed a command, go back to the former code; otherwise ${rescueRemedy}`,
+  replay: `differ from those that this member has logged for them. Its data are kept. If a deploy has changed a command, go back to the former code. Otherwise replace this member with an empty one or, if all members stop, ${rescueRemedy}`,
   minority:
     "differ from those of the majority. This member's data are kept. Give it the code with which the majority has run them; if it stops again, make the commands deterministic, and replace this member with an empty one",
   split: `differ between the voters, and no majority agrees. This member's data are kept. Give all members the same code; if they stop again, ${rescueRemedy}`,

@@ -7,6 +7,7 @@
  */
 
 import { type BeforeChange, Change, ChangeKind, performChange } from "./change.ts";
+import { checkUntouched } from "./collection-handle.ts";
 import { insideCommand } from "./command-scope.ts";
 import type { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
@@ -23,7 +24,7 @@ import {
   type NamedValue,
   UnsupportedValueError,
 } from "./value-codec.ts";
-import { type Draft, Journal, type View } from "./view.ts";
+import { checkProbe, type Draft, Journal, type View } from "./view.ts";
 
 /** Runs a command, changes the state, and returns a copy of the result. If the command or `check` throws, the state is unchanged. */
 export function runCommand<Result>(
@@ -131,6 +132,8 @@ export class Transaction {
         "the result is an instance of Promise, but commands and queries must be synchronous",
       );
     }
+    checkProbe();
+    journal.collections?.forEach(checkUntouched);
     for (const [copy, view] of journal.leaves ?? []) this.compareLeaf(copy, view);
     return result;
   }

@@ -51,6 +51,8 @@ export class Journal {
   leaves: Map<Leaf, View> | null = null;
   /** The arrays that have had holes. */
   holed: Set<ArrayOverlay> | null = null;
+  /** The real collections that the function has got. */
+  collections: object[] | null = null;
   isOpen = true;
   /** Called from time to time with the number of changes. It may throw. */
   checkMemory: ((changes: number) => void) | null = null;
@@ -73,7 +75,11 @@ export class Journal {
     this.checkOpen();
     let handle = this.handles.get(value);
     if (handle !== undefined) return handle;
-    if (this.handles.size < eagerViewsMax || isLeaf(value) || isCollection(value)) {
+    if (
+      this.handles.size < eagerViewsMax ||
+      isLeaf(value) ||
+      (mode === "collections" && isCollection(value))
+    ) {
       const view = new View(this, value, null);
       this.views.set(value, view);
       ({ handle } = view);
@@ -95,7 +101,7 @@ export class Journal {
   viewBehind(value: unknown): View | undefined {
     if (typeof value !== "object" || value === null) return undefined;
     Reflect.isExtensible(value);
-    const view = probed ?? (handlerBehind(value) as View | undefined);
+    const view = probed ?? (this.collections && (handlerBehind(value) as View | undefined));
     probed = null;
     return view?.handle === value && view.journal === this ? view : this.leaves?.get(value as Leaf);
   }
@@ -187,7 +193,8 @@ export class View implements ProxyHandler<object> {
       const copy = copyLeaf(leaves.get(target) ?? target);
       (journal.leaves ??= new Map()).set(copy, this);
       this.handle = copy;
-    } else if (formerRelease === null && isCollection(target)) this.handle = collectionHandle(target, this);
+    } else if (mode === "collections" && isCollection(target))
+      (journal.collections ??= []).push((this.handle = collectionHandle(target, this)));
     else this.handle = new Proxy(Array.isArray(target) ? arrayShell : objectShell, this);
   }
 
@@ -437,7 +444,9 @@ export class View implements ProxyHandler<object> {
         };
       case Symbol.toStringTag:
       case "constructor":
-        if (formerRelease === "0.7.0") rejectDeepComparison();
+        if (mode === "stack-check") rejectDeepComparison();
+        if (mode === "probe" && this.journal.isOpen) mode = "asked";
+        checkProbe();
         return Reflect.get(target, name);
       case "__proto__":
         return undefined;
@@ -525,17 +534,43 @@ export class View implements ProxyHandler<object> {
 
 const iteratorPrototype = Reflect.getPrototypeOf(Reflect.getPrototypeOf([].values()) as object);
 
-let formerRelease: "0.6.0" | "0.7.0" | null = null;
+/**
+ * How a Map or Set meets a request for its class, with which Node's deep comparisons begin. Those see no entries behind a proxy.
+ *
+ * - `stack-check`: it throws if the stack shows a comparison. For queries, and for the commands of 0.7.0.
+ * - `unchecked`: for the commands of 0.6.0. Migration: the outcomes of both releases must not change in a replay.
+ * - `probe`, then `asked`, then `collections`: see {@link withClasses}.
+ */
+let mode: "stack-check" | "unchecked" | "probe" | "asked" | "collections" = "stack-check";
 
-/** Migration: runs a command of an earlier release, whose outcome must not change in a replay. It gets proxies for collections too. */
-export function asInRelease<Result>(release: typeof formerRelease, work: () => Result): Result {
-  const outer = formerRelease;
-  formerRelease = outer ?? release;
+function inMode<Result>(given: typeof mode, work: () => Result): Result {
+  const outer = mode;
+  mode = given;
   try {
     return work();
   } finally {
-    formerRelease = outer;
+    mode = outer;
   }
+}
+
+/** Migration: runs a command that was proposed by release 0.6.0. */
+export function withoutStackCheck<Result>(work: () => Result): Result {
+  return inMode("unchecked", work);
+}
+
+/**
+ * Runs a command, whose outcome must not depend on a stack trace. If it asks a Map or Set for its class, that run fails, and `again` runs
+ * it with those of `collection-handle.ts`. Other commands keep proxies, on which `Map.prototype.get.call` and its kind fail loudly.
+ */
+export function withClasses<Result>(first: () => Result, again: () => Result): Result {
+  const [result, last] = inMode("probe", () => [first(), mode] as const);
+  return last === "asked" ? inMode("collections", again) : result;
+}
+
+/** Fails a run that {@link withClasses} repeats, also if the command has caught the first error. */
+export function checkProbe(): void {
+  if (mode === "asked")
+    throw new TypeError("the command runs again, because it needs the class of a Map or Set");
 }
 
 /** Node's deep comparisons read the tag or the constructor first. So do libraries that work on a proxy, which only the stack tells apart. */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { inspect } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { runInNewContext } from "node:vm";
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { FormatError } from "@quorate/foundation/record-reader";
@@ -452,4 +452,19 @@ test("a damaged entry, or one for another state, is never applied in silence to 
   assert.throws(() => stateOf({ a: {} }).apply(entry), /refers to an object that the state lacks/);
   assert.throws(() => decodeChangeEntry(bytes.subarray(0, -1)), FormatError);
   assert.throws(() => decodeChangeEntry(Uint8Array.of(3)), /format 3/);
+});
+
+test("a command that compares a Set deeply gets the right result, and its changes count once", () => {
+  type State = { count: number; set: Set<number> };
+  const { outcomes } = record(stateOf({ count: 0, set: new Set([1]) }), [
+    (state: State) => [++state.count, isDeepStrictEqual(state.set.add(2), new Set([1, 2]))],
+    (state: State) => [++state.count, isDeepStrictEqual(new Set([1]), state.set)],
+  ]);
+  assert.deepEqual(
+    outcomes.map((one) => "value" in one && one.value),
+    [
+      [1, true],
+      [2, false],
+    ],
+  );
 });

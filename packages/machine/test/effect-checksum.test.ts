@@ -114,3 +114,20 @@ test("checksum: a recorded snapshot and log of comparison 1 replay, and an edite
     /outcomes of entries 3–11 differ/,
   );
 });
+
+test("comparison: the majority decides about a member that has reported another checksum before", () => {
+  const replay = (ofMajority: (own: number) => number): MachineRunner => {
+    const runner = runnerOf(() => 1);
+    const apply = (index: number, request: Parameters<MachineRunner["encode"]>[0]) =>
+      runner.apply([{ index, term: 1, data: runner.encode(request, true) }]);
+    apply(2, { kind: "mark", topic: "outcomes" });
+    apply(3, { kind: "command", name: "run", input: null });
+    apply(4, { kind: "mark", topic: "outcomes" });
+    const own = runner.comparison.state?.sum ?? 0;
+    for (const [at, sum] of [own + 1, ofMajority(own), ofMajority(own)].entries())
+      apply(5 + at, { kind: "report", topic: "outcomes", index: 4, member: at + 1, sum, voters: [1, 2, 3] });
+    return runner;
+  };
+  assert.equal(replay((own) => own).comparison.state?.outcomes.confirmedIndex, 4);
+  assert.throws(() => replay((own) => own + 1), /differ from those that this member has logged/);
+});

@@ -178,15 +178,16 @@ export class DiskMember<State, Command, Result> {
     const { runner, reporter } = this.run;
     const { wait } = runner.runs;
     reporter.checkAgreement();
-    if (
-      wait !== null &&
-      !runner.runs.hasVerdict(wait.index) &&
-      this.deps.host.clock.now() - wait.sinceMs > attemptMsMax
-    )
-      throw definiteError(
-        "unreachable",
-        `the command of entry ${wait.index} has thrown, and cannot be rejected until every voter has run it; start the missing voters, or remove them`,
-      );
+    if (wait === null || runner.runs.hasVerdict(wait.index)) return;
+    if (this.deps.host.clock.now() - wait.sinceMs <= attemptMsMax) return;
+    const silent = this.member
+      .status()
+      .peers.filter(({ role, health }) => role !== "learner" && health !== "alive" && health !== "self")
+      .map(({ id, name }) => `${name || "a former member"} (ID ${id})`);
+    throw definiteError(
+      "unreachable",
+      `the command of entry ${wait.index} has thrown, and cannot be rejected until every voter has run it; start the missing voters, or pass their IDs to removeMember()${silent.length === 0 ? "" : `: ${silent.join(", ")}`}`,
+    );
   }
 
   /** `stop` waits for the call. */

@@ -35,7 +35,7 @@ export class OutcomeReporter {
   private tick: CancelTimer | null = null;
   private isStepDue = false;
   private handshakes: Promise<void> | null = null;
-  private isBeginning = false;
+  private beginning: Promise<unknown> | null = null;
   /** The latest round that was reported since the last tick. Null while a report is in flight. */
   private readonly reported: Record<Topic, number | null> = { outcomes: 0, digests: 0 };
   private dispute: { readonly subject: string; readonly sinceMs: number } | null = null;
@@ -78,12 +78,17 @@ export class OutcomeReporter {
       await pause(clock, pollMs);
   }
 
+  /** A restart forgets the handshakes, so the first mark must not wait for the first command. */
+  private beginAsLeader(): void {
+    if (this.member.isLeader) this.markFirst();
+    this.schedule(false);
+  }
+
   /** A command need not wait for the mark, because proposals keep their order. */
   private markFirst(): void {
-    if (this.isBeginning || this.machine.comparison.state !== null) return;
+    if (this.beginning !== null || this.machine.comparison.state !== null) return;
     if (!this.protocols.every((protocol) => (protocol ?? 0) >= comparisonProtocol)) return;
-    this.isBeginning = true;
-    void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.isBeginning = false));
+    this.beginning = this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.beginning = null));
   }
 
   /** Of each peer's latest handshake. */
@@ -112,7 +117,7 @@ export class OutcomeReporter {
     const { comparison } = machine;
     this.tick = null;
     if (!member.isRunning) return;
-    if (member.isLeader) this.markFirst();
+    if (comparison.state === null) return this.beginAsLeader();
     for (const topic of this.topics) {
       const isDue = topic === "outcomes" || clock.now() >= (machine.digestDueMs ?? 0);
       if (member.isLeader && isDue && machine.isWaiting !== true && comparison.needsMark(topic))
@@ -127,6 +132,7 @@ export class OutcomeReporter {
     const { comparison } = this.machine;
     this.isStepDue = false;
     if (!member.isRunning) return;
+    if (comparison.state === null) return this.beginAsLeader();
     const voters = member.history().at(-1)?.config.voters ?? [];
     const [subject] = topics.flatMap((topic) => comparison.describeDispute(topic, voters) ?? []);
     this.dispute = subject === undefined ? null : { subject, sinceMs: this.dispute?.sinceMs ?? clock.now() };
@@ -153,6 +159,8 @@ export class OutcomeReporter {
   private async finish(): Promise<void> {
     const { clock, member } = this;
     const { comparison } = this.machine;
+    if (member.lead !== 0 && member.isRunning) this.markFirst();
+    await this.beginning;
     const lastIndex = comparison.state?.commandIndex ?? 0;
     const deadlineMs = clock.now() + waitMsMax;
     let isMarking = false;
