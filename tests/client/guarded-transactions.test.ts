@@ -63,6 +63,8 @@ onBothServers("guarded transactions", {}, (start) => {
       current.guard(former.guard(upsert("late"))),
       former.guard(current.guard(upsert("late"))),
       upsert("late").if(former.held),
+      upsert("late").if({ ...former.held }),
+      upsert("late").if(structuredClone(former.held)),
       txn.do(inner, op.put("beside", "")),
       txn.if(compare.missing("kept")).else(txn.do(inner).nested(), op.put("beside", "")),
     ]) {

@@ -7,8 +7,8 @@ import type { Compare } from "@quorate/etcd-api";
 /** The error code with which a hold reports its loss. */
 export type LossCode = "lost" | "lease-lost";
 
-/** A registered symbol, because the condition may reach another copy of this package. */
-const lossCode = Symbol.for("quorate.guard");
+/** A plain property, because the condition may reach another copy of this package, and `structuredClone` drops symbols. */
+const lossCode = "quorateGuard";
 
 type Guard = Compare & { readonly [lossCode]?: LossCode };
 
