@@ -8,6 +8,12 @@ const dates = ["date", "time", "datetime", "julianday", "unixepoch", "strftime",
 const onlyInQueries = ["random", "randomblob", "sqlite_version", "sqlite_source_id", "fts5_source_id"];
 const nowhere = ["changes", "total_changes", "sqlite_compileoption_get", "sqlite_compileoption_used"];
 
+/** The names of SQLite's table-valued functions for pragmas. */
+export const pragmaTables = scratch
+  .prepare("PRAGMA pragma_list")
+  .all()
+  .map(({ name }) => `pragma_${String(name)}`);
+
 /** `running` describes the command or query that is running. */
 export function replaceFunctions(db: DatabaseSync, running: { nowMs: number; isQuery: boolean }): void {
   const options = { varargs: true, useBigIntArguments: true };

@@ -5,14 +5,14 @@ import { constants, DatabaseSync, type SQLOutputValue } from "node:sqlite";
 import { pipeline } from "node:stream/promises";
 import { defineDiskMachine } from "quorate";
 import { digestOf } from "./digest.ts";
-import { replaceFunctions } from "./functions.ts";
+import { pragmaTables, replaceFunctions } from "./functions.ts";
 import { type Parsed, parse, type Value, type Values } from "./statements.ts";
 
 export type Command = { sql: string; values?: Values };
 export type Row = Record<string, SQLOutputValue>;
 /** Members compare results, and a message depends on the version of SQLite. So a failure has a code, and `explain(index)` its message. */
 export type Result = { changes: number; rows?: Row[] } | { error: string; index: number };
-type Running = { nowMs: number; isQuery: boolean; isRestricted: boolean; isFirst: boolean };
+type Running = { nowMs: number; isQuery: boolean; isRestricted: boolean; hasRowid: boolean };
 
 const own = Symbol("hides the connection from queries");
 const messagesMax = 10_000;
@@ -26,13 +26,19 @@ const rejections = new Map([
   [25, "SQLITE_RANGE"],
   [267, "SQLITE_CORRUPT_VTAB"], // a full-text index that the application has not kept up to date
 ]);
+const localTables = new Set([
+  "dbstat",
+  ...pragmaTables.filter((name) => !/^pragma_(?:table_|index_|foreign_key_|quick_check)/.test(name)),
+]);
+const resetPosition = "REPLACE INTO position (rowid, value) VALUES (0, 0)";
 const codeOf = (error: unknown) => (error as { errcode?: number }).errcode ?? 0;
 const rejectionOf = (error: unknown) => rejections.get(codeOf(error)) ?? rejections.get(codeOf(error) & 0xff);
 
 function isDenied(running: Running, action: number, first: string, second: string, base: string | null) {
   switch (action) {
     case constants.SQLITE_READ: // of what describes this member's file or connection
-      return /^(?:dbstat$|pragma_(?!table_|index_|foreign_key_|quick_check))/i.test(first);
+    case constants.SQLITE_CREATE_TABLE: // that could not be read
+      return localTables.has(first.toLowerCase());
     case constants.SQLITE_INSERT: // also into the schema, by CREATE TEMP
       return first === "position" || base === "temp";
     case constants.SQLITE_UPDATE:
@@ -45,7 +51,7 @@ function isDenied(running: Running, action: number, first: string, second: strin
     case constants.SQLITE_CREATE_VTABLE:
       return !/^(?:fts[345]|rtree)/i.test(second);
     case constants.SQLITE_FUNCTION: // The rowid of an earlier command is gone.
-      return second === "fts3_tokenizer" || (second === "last_insert_rowid" && running.isFirst);
+      return second === "fts3_tokenizer" || (second === "last_insert_rowid" && !running.hasRowid);
     default:
       return false;
   }
@@ -54,8 +60,9 @@ function isDenied(running: Running, action: number, first: string, second: strin
 /** Runs the statements, and returns the rows of the last one that has columns. */
 function run(db: DatabaseSync, running: Running, statements: readonly Parsed[]) {
   const result: { changes: number; rows?: Row[] } = { changes: 0 };
+  running.hasRowid = false;
   for (const [at, { sql, kind, named, listed }] of statements.entries()) {
-    Object.assign(running, { isRestricted: true, isFirst: at === 0 });
+    running.isRestricted = true;
     try {
       const statement = db.prepare(sql, {
         readBigInts: true,
@@ -73,6 +80,11 @@ function run(db: DatabaseSync, running: Running, statements: readonly Parsed[]) 
     } finally {
       running.isRestricted = false;
     }
+    if (running.hasRowid || at === statements.length - 1) continue;
+    // A new virtual table inserts rows of its own.
+    if (kind === "schema") db.exec(resetPosition);
+    if (kind === "change")
+      running.hasRowid = db.prepare("SELECT 1 WHERE last_insert_rowid() <> 0").get() !== undefined;
   }
   return result;
 }
@@ -94,7 +106,7 @@ export const sqlite = defineDiskMachine({
   name: "sqlite",
   open(directory) {
     const db = new DatabaseSync(`${directory}/app.db`, { defensive: true });
-    const running: Running = { nowMs: 0, isQuery: false, isRestricted: false, isFirst: false };
+    const running: Running = { nowMs: 0, isQuery: false, isRestricted: false, hasRowid: false };
     const messages = new Map<number, string>();
     /** Returns all rows. It takes the values as arguments, or as one object. */
     const query = (sql: string, ...values: Value[] | [Values]): Row[] => {
@@ -114,7 +126,7 @@ export const sqlite = defineDiskMachine({
     const explain = (index: number) => messages.get(index);
     try {
       db.setAuthorizer((action, first, second, base, trigger) => {
-        const context = trigger === null ? running : { ...running, isFirst: false };
+        const context = trigger === null ? running : { ...running, hasRowid: true };
         return Number(running.isRestricted && isDenied(context, action, first ?? "", second ?? "", base)); // 1 denies
       });
       replaceFunctions(db, running);
@@ -130,7 +142,7 @@ export const sqlite = defineDiskMachine({
   apply({ [own]: { db, running, messages } }, command: Command, { nowMs, index }): Result {
     running.nowMs = nowMs;
     // The position and last_insert_rowid() differ between members, so a command finds both at 0.
-    db.exec("REPLACE INTO position (rowid, value) VALUES (0, 0); SAVEPOINT command");
+    db.exec(`${resetPosition}; SAVEPOINT command`);
     try {
       const result = run(db, running, parse(command?.sql, command?.values ?? [], false));
       db.exec("RELEASE command");

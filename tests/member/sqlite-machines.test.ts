@@ -244,19 +244,41 @@ test("the SQLite example: runs ordinary SQL, with the same effect after a restar
     ),
     { changes: 1, rows: [{ stock: 4, at: "1970-01-02 00:00:00" }] },
   );
-  assert.deepEqual(
-    await succeed("SELECT 1; SELECT last_insert_rowid() AS id, current_time AS at, value FROM position"),
-    {
-      changes: 0,
-      rows: [{ id: 0, at: "00:00:00", value: 0 }],
-    },
-  );
+  assert.deepEqual(await succeed("SELECT 1; SELECT current_time AS at, value FROM position"), {
+    changes: 0,
+    rows: [{ at: "00:00:00", value: 0 }],
+  });
   assert.deepEqual(await succeed("WITH old AS (SELECT 2) DELETE FROM products WHERE id IN old"), {
     changes: 1,
   });
   assert.deepEqual(rows("SELECT *, (SELECT count(*) FROM parts) FROM labels ORDER BY random()"), [["x", 0]]);
   assert.deepEqual(rows("SELECT name, date('now') > '2020' FROM pragma_table_info('pairs')"), [["a", 1]]);
   assert.equal(rows("EXPLAIN QUERY PLAN SELECT * FROM pairs").length, 1);
+});
+
+test("the SQLite example: rejects last_insert_rowid() until the command has inserted a row", async (context) => {
+  const { rows, succeed, fail } = await setUpPair(context);
+  await succeed("CREATE TABLE orders (id INTEGER PRIMARY KEY, n); CREATE TABLE lines (id)");
+  await succeed("INSERT INTO orders VALUES (7, 0)");
+  const use = "INSERT INTO lines VALUES (last_insert_rowid())";
+  for (const first of [
+    "SELECT 1",
+    "UPDATE orders SET n = 1",
+    "INSERT OR IGNORE INTO orders VALUES (7, 0)",
+    "INSERT INTO orders VALUES (7, 0) ON CONFLICT DO UPDATE SET n = 2",
+    "CREATE VIRTUAL TABLE tree USING rtree(id, low, high); UPDATE orders SET n = 1",
+  ])
+    await fail(`${first}; ${use}`, "SQLITE_ERROR", /not authorized.*last_insert_rowid/);
+  await succeed(`INSERT INTO orders VALUES (8, 0); UPDATE orders SET n = 3; CREATE TABLE more (a); ${use}`);
+  assert.deepEqual(rows("SELECT id FROM lines"), [[8]]);
+});
+
+test("the SQLite example: reads a table whose name only begins like a pragma's", async (context) => {
+  const { rows, succeed, fail } = await setUpPair(context);
+  await succeed("CREATE TABLE pragma_log (a); INSERT INTO pragma_log VALUES (1)");
+  assert.deepEqual(rows("SELECT a FROM pragma_log"), [[1]]);
+  await fail("SELECT count(*) FROM PRAGMA_Page_Count", "SQLITE_AUTH", /not authorized/);
+  await fail("CREATE TABLE pragma_page_count (a)", "SQLITE_AUTH", /not authorized/);
 });
 
 test("the SQLite example: keeps every value and column, and its digest shows each change", async (context) => {
