@@ -34,6 +34,15 @@ async function setUp(context: TestContext) {
     restart,
     succeed,
     raise: (...args: string[]) => succeed("counter", "raise", ...args, "--endpoints", url),
+    exportKeys: () => succeed("export", join(dir, "keys.jsonl"), "--endpoints", url),
+    /** Resolves to the warnings. */
+    async importKeys(mode: string): Promise<string> {
+      const source = ["--file", join(dir, "keys.jsonl"), "--on-conflict", mode];
+      const { code, stderr } = await runCommand(["import", ...source, "--endpoints", url]);
+      assert.equal(code, 0, stderr);
+      return stderr;
+    },
+    startEmpty: () => restart(async () => rmSync(join(dir, "a"), { recursive: true })),
     raiseAlarm: (alarm: number) =>
       server.storeMember.execute({ kind: "alarm", action: 1, memberId: 1n, alarm }),
     async connect(prefix = "/quorate/"): Promise<Client> {
@@ -145,8 +154,63 @@ test(
   },
 );
 
+test("an import that overwrites lowers no counter, and other keys as usual", options, async (context) => {
+  const site = await setUp(context);
+  const client = await site.connect();
+  const next = async (prefix: string) => (await site.connect(prefix)).counter("ids").next();
+  const others = ["/quorate/map/counter/a", "/app/map/totals/counter/a", "/app/counter/text"];
+  for (const key of others) await client.put(key, key.endsWith("text") ? "a" : "1");
+  assert.deepEqual([await next("/quorate/"), await next("/app/")], [1, 1]);
+  await site.exportKeys();
+  for (const key of others) await client.put(key, "2");
+  assert.deepEqual([await next("/quorate/"), await next("/app/")], [1001, 1001]);
+  assert.doesNotMatch(await site.importKeys("overwrite"), /raise/);
+  assert.deepEqual([await next("/quorate/"), await next("/app/")], [2001, 2001]);
+  for (const key of others) assert.notEqual((await client.get(key))?.text(), "2");
+});
+
+test("a counter that an import creates or changes rejects until it is raised", options, async (context) => {
+  const site = await setUp(context);
+  const next = async (name: string, prefix?: string) => (await site.connect(prefix)).counter(name).next();
+  const source = await site.connect();
+  // More than one transaction holds.
+  await Promise.all(Array.from({ length: 130 }, (_, at) => source.counter(`total-${at}`).add()));
+  await Promise.all([next("a/b"), next("ids", "/app/"), source.counter("changed").raise(5000)]);
+  await site.exportKeys();
+  await site.startEmpty();
+  assert.equal(await next("changed"), 1);
+  assert.match(await site.importKeys("overwrite"), /133 counters.*quorate counter raise NAME NUMBER/s);
+  const counter = (await site.connect()).counter("a/b");
+  assert.deepEqual([await counter.add(), await counter.get()], [1001, 1001]);
+  await site.raise("--missing", "0");
+  for (const [name, prefix] of [["a/b"], ["changed"], ["ids", "/app/"]] as const)
+    await assert.rejects(next(name, prefix), { ...unraised, message: /import.*raise the counter/ });
+  await site.exportKeys();
+  await counter.raise(3000);
+  await site.importKeys("overwrite");
+  assert.deepEqual([await counter.next(), await next("new")], [3001, 1]);
+});
+
+test("after a restore, an import counts neither as a raise nor as a floor", options, async (context) => {
+  const site = await setUp(context);
+  const next = async (name: string) => (await site.connect()).counter(name).next();
+  await next("kept");
+  await site.save();
+  await site.raise("kept", "5000");
+  await site.raise("--missing", "100");
+  await next("lost");
+  await site.exportKeys();
+  await site.restore();
+  await site.importKeys("keep");
+  for (const name of ["kept", "lost", "new"]) await assert.rejects(next(name), unraised);
+  await site.raise("--missing", "200");
+  await assert.rejects(next("lost"), unraised);
+  await site.raise("lost", "7000");
+  assert.deepEqual([await next("lost"), await next("new")], [7001, 201]);
+});
+
 test(
-  "a user with one counter's key needs more only after a restore, and can still add",
+  "a user with one counter's keys needs more only after a restore, and can still add",
   options,
   async (context) => {
     const site = await setUp(context);
@@ -155,6 +219,7 @@ test(
       ...[
         "role add one",
         "role grant-permission one readwrite /quorate/counter/ids",
+        "role grant-permission one read /quorate/counter//imported/ids",
         "user grant-role one one",
       ],
       ...[

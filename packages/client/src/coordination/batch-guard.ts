@@ -4,9 +4,11 @@
  *
  * | ground | the batch is safe because |
  * |---|---|
- * | `intact` | the store has lost no batches. It needs no key but the counter's |
+ * | `intact` | the store has lost no batches. |
  * | `raised` | `raise` has written its key since the latest loss |
  * | `floor` | the restored data lack the counter, and the floor was written since the latest loss |
+ *
+ * No ground holds while the counter has the mark of an import, whose source may have reserved more numbers.
  *
  * Migration: after a restore by release 0.7.0, and on a member of that release, `intact` holds once anything has written the counter.
  */
@@ -17,7 +19,7 @@ import type { Caller } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
 import { compare } from "../keys/txn.ts";
-import { counterFloorKey, counterRaiseKey, defaultPrefix } from "./key-layout.ts";
+import { counterFloorKey, counterImportKey, counterRaiseKey, defaultPrefix } from "./key-layout.ts";
 
 const grounds = ["intact", "raised", "floor"] as const;
 export type Ground = (typeof grounds)[number];
@@ -30,6 +32,7 @@ export const noFloor = Number.MIN_SAFE_INTEGER;
 /** The guard of one counter. */
 export class BatchGuard {
   readonly raiseKey: string;
+  readonly importKey: string;
   private readonly caller: Caller;
   private readonly prefix: string;
   private readonly name: string;
@@ -43,6 +46,7 @@ export class BatchGuard {
     this.name = name;
     this.key = key;
     this.raiseKey = counterRaiseKey(this.prefix, name);
+    this.importKey = counterImportKey(this.prefix, name);
   }
 
   /** The grounds, in the order in which to try them. */
@@ -56,6 +60,11 @@ export class BatchGuard {
 
   /** `exists`: whether the transaction expects the counter's key. Null if the ground cannot hold. Throws ClientError. */
   async termsOf(ground: Ground, exists: boolean): Promise<BatchTerms | null> {
+    const terms = await this.lossTermsOf(ground, exists);
+    return terms && { ...terms, conditions: [...terms.conditions, compare.missing(this.importKey)] };
+  }
+
+  private async lossTermsOf(ground: Ground, exists: boolean): Promise<BatchTerms | null> {
     const { key } = this;
     if (ground === "raised") return { conditions: [writtenSinceLoss(this.raiseKey)], floor: noFloor };
     if (ground === "intact") {
@@ -79,7 +88,7 @@ export class BatchGuard {
   rejection(value: number | null): ClientError {
     const { name, prefix } = this;
     const state = value === null ? "does not exist" : `is at ${value}`;
-    const text = `counter "${name}" ${state}, but the store may have lost writes in a restore or recovery, so next() could repeat numbers`;
+    const text = `counter "${name}" ${state}, but the store may have lost writes in a restore or recovery, or an import has written the counter, so next() could repeat numbers`;
     const flag = prefix === defaultPrefix ? "" : ` --prefix ${shellWord(prefix)}`;
     const remedy = `raise the counter above every number in use, once: counter(${JSON.stringify(name)}).raise(NUMBER). To give a floor to all counters that the restored data lack, new ones included, run: quorate counter raise --missing NUMBER${flag}`;
     return new ClientError("failed-precondition", text, { remedy });

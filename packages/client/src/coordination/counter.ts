@@ -81,7 +81,7 @@ export class Counter {
   }
 
   /**
-   * Sets the counter to `to`, unless it is higher, and lets `next` continue after a restore or recovery. Resolves to the value just
+   * Sets the counter to `to`, unless it is higher, and lets `next` continue after a restore, recovery or import. Resolves to the value just
    * after that. Pass a number above every ID in use, and above the batches that running processes still hold. The call states that
    * you have checked this, so never make it routinely, as at each start. It is safe to repeat after an error.
    * @throws {ClientError} `no-quorum`, `busy` or `invalid`.
@@ -124,7 +124,7 @@ export class Counter {
    * Returns a number that no other call returns, for use as an ID. Each process reserves a batch of numbers, so the numbers have
    * gaps and increase only within one process. Never lower a counter that you use with `next`. In a new cluster a counter starts
    * at 1, also when temporary replicas start empty.
-   * @throws {ClientError} `failed-precondition` after the store has lost writes, as in a restore, until somebody calls
+   * @throws {ClientError} `failed-precondition` after the store has lost writes, as in a restore, or an import has written the counter, until somebody calls
    * {@link raise}. For a counter that the restored data lack, even a new one, `quorate counter raise --missing` is enough. Otherwise as `add`.
    */
   async next(options: NextOptions = {}): Promise<number> {
@@ -265,7 +265,7 @@ export class Counter {
     const hasRaise = additions.some(({ kind }) => kind === "raise");
     // For release 0.7.0, any put counts as a raise.
     const isRead = exists && !hasRaise && additions.every(({ amount }) => amount === 0);
-    const marks = hasRaise ? [op.put(guard.raiseKey, String(total))] : [];
+    const marks = hasRaise ? [op.put(guard.raiseKey, String(total)), op.delete(guard.importKey)] : [];
     const sentMs = clock.now();
     const result = await beginTxn(caller)
       .if(unchanged, ...terms.conditions)

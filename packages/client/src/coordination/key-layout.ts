@@ -54,6 +54,11 @@ export function counterRaiseKey(prefix: string, name: string): string {
   return `${prefix}counter//raised/${escapeName(name)}`;
 }
 
+/** The key that an import writes together with a counter, and that `raise` deletes. */
+export function counterImportKey(prefix: string, name: string): string {
+  return `${prefix}counter//imported/${escapeName(name)}`;
+}
+
 /** The start of a rate limit's counters for one key in one window, after the limit's name. */
 export function counterPrefix(startMs: number, lengthMs: number, key: string): string {
   return `${startMs}-${lengthMs}/${escapeName(key)}/`;

@@ -10,6 +10,7 @@ import { abortable, checkChoice, type OperationOptions, type RpcClient } from ".
 import { OperationError } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
 import { messageOf, quote } from "../text.ts";
+import { isCounterGuard } from "./counter-import.ts";
 import { decryptRecords } from "./encrypted-records.ts";
 import type { ExportRecord } from "./export-format.ts";
 import { type ImportSource, openClusterSource, openFileSource } from "./import-source.ts";
@@ -45,7 +46,7 @@ export type ImportVerification = {
   readonly different: number;
   /** Missing, but attached to a lease that may have expired since. */
   readonly expired: number;
-  /** In the target under the prefix, but not in the source. */
+  /** In the target under the prefix, but not in the source. That includes the marks of imported counters. */
   readonly surplus: number;
   /** Up to five of the missing or different keys, quoted. */
   readonly examples: readonly string[];
@@ -57,6 +58,11 @@ export type ImportResult = {
   readonly revision: number;
   readonly clusterId: bigint;
   readonly counts: Readonly<ImportCounts>;
+  /**
+   * How many counters were created or changed, for the command's warning.
+   * @internal
+   */
+  readonly counters: number;
   /** Null if `verify` was false. */
   readonly verification: ImportVerification | null;
 };
@@ -70,7 +76,8 @@ const examplesMax = 5;
  * Copies keys into the cluster of `target`, from another cluster (etcd or Quorate) or from a file of {@link exportKeys}. A file
  * is validated before anything is written. Keys written before a failure stay, and repeating the import continues it. A failed
  * verification does not throw: check `verification.isComplete`. A state machine is copied whole or not at all: one that the target has
- * in another state is never overwritten, and one in the format of release 0.7.0 is rejected.
+ * in another state is never overwritten, and one in the format of release 0.7.0 is rejected. A counter is never lowered. If the import
+ * creates or changes one, its `next` rejects until its `raise` is called.
  * @throws OperationError `aborted`, `conflict`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
  * `invalid-argument`, `failed`; ClientError
  */
@@ -118,7 +125,8 @@ async function copy(
   settings: ImportSettings,
 ): Promise<ImportResult> {
   await rejectSameCluster(target, source);
-  const isWanted = await planMachines(target, await source.machines(settings.signal), settings.onConflict);
+  const isCopied = await planMachines(target, await source.machines(settings.signal), settings.onConflict);
+  const isWanted = (record: ExportRecord): boolean => isCopied(record) && !isCounterGuard(record);
   const writer = new ImportWriter(target, source, settings.leases, settings.onConflict);
   const { counts } = writer;
   try {
@@ -131,13 +139,21 @@ async function copy(
     const details = [
       `At least ${counts.written} of ${source.keys} keys were written and remain. Run the import again to continue.`,
     ];
+    if (writer.counters > 0)
+      details.push("Then raise each imported counter that gives IDs: quorate counter raise NAME NUMBER");
     const code = cause instanceof OperationError ? cause.code : "failed";
     throw new OperationError(code, messageOf(cause), { cause, details });
   }
   const verification = settings.verify
     ? await verifyImport(target, source, settings, counts.conflicts, isWanted)
     : null;
-  return { revision: source.revision, clusterId: source.clusterId, counts, verification };
+  return {
+    revision: source.revision,
+    clusterId: source.clusterId,
+    counts,
+    counters: writer.counters,
+    verification,
+  };
 }
 
 /**

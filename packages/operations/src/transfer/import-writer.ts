@@ -21,6 +21,7 @@ import { equalBytes } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { messageOf, quote } from "../text.ts";
+import { importMarkOf, lowersCounter } from "./counter-import.ts";
 import type { ExportRecord } from "./export-format.ts";
 import type { ImportSource } from "./import-source.ts";
 import { splitBatches } from "./record-batches.ts";
@@ -36,9 +37,9 @@ export type ImportCounts = {
   read: number;
   written: number;
   unchanged: number;
-  /** Skipped because of the lease mode, because their lease had expired, or as keys of a machine's replicas or of a machine that was kept. */
+  /** Skipped because of the lease mode, because their lease had expired, or as keys of a machine's replicas, of a machine that was kept, or of counters' raises. */
   skipped: number;
-  /** Present with a different value, which was kept. */
+  /** Present with a different value, which was kept. A higher counter is kept even by `overwrite`. */
   conflicts: number;
   leases: number;
 };
@@ -50,6 +51,8 @@ const concurrency = 4;
 /** Writes what one import reads. */
 export class ImportWriter {
   readonly counts: ImportCounts = { read: 0, written: 0, unchanged: 0, skipped: 0, conflicts: 0, leases: 0 };
+  /** How many of the written keys are counters. */
+  counters = 0;
   private readonly client: RpcClient;
   private readonly target: TargetReader;
   private readonly source: ImportSource;
@@ -74,7 +77,7 @@ export class ImportWriter {
     this.counts.read += records.length;
     const wanted = await keepWanted(this.source, this.leaseMode, records.filter(isWanted));
     this.counts.skipped += records.length - wanted.length;
-    const batches = Array.from(splitBatches(wanted));
+    const batches = Array.from(splitBatches(wanted, (record) => (importMarkOf(record) === null ? 1 : 2)));
     for (let at = 0; at < batches.length; at += concurrency) {
       signal.throwIfAborted();
       const writing = batches.slice(at, at + concurrency).map((batch) => this.writeBatch(batch));
@@ -91,6 +94,7 @@ export class ImportWriter {
       const writes = plan.filter((each) => each.action === "write");
       if (writes.length === 0 || (await this.commit(writes))) {
         this.counts.written += writes.length;
+        this.counters += writes.filter(({ record }) => importMarkOf(record) !== null).length;
         this.counts.unchanged += plan.filter((each) => each.action === "unchanged").length;
         this.counts.conflicts += plan.filter((each) => each.action === "keep").length;
         return;
@@ -107,10 +111,10 @@ export class ImportWriter {
     const isSame = equalBytes(record.value, present.value);
     const hasLease = this.leaseMode !== "keep" || record.lease === present.lease;
     if (isSame && hasLease) return { action: "unchanged", record, modRevision: 0 };
-    if (isSame || this.conflictMode === "overwrite") {
+    if (isSame || (this.conflictMode === "overwrite" && !lowersCounter(record, present.value))) {
       return { action: "write", record, modRevision: present.modRevision };
     }
-    if (this.conflictMode === "keep") return { action: "keep", record, modRevision: 0 };
+    if (this.conflictMode !== "fail") return { action: "keep", record, modRevision: 0 };
     const text = `the key ${quote(record.key)} already exists with a different value`;
     throw new OperationError("conflict", text);
   }
@@ -121,9 +125,12 @@ export class ImportWriter {
     if (keepsLeases) await this.grantAll(writes);
     const request = TxnRequest.create({
       compare: writes.map(({ record, modRevision }) => unchangedSince(record.key, modRevision)),
-      success: writes.map(({ record: { key, value, lease } }) => {
-        const put = PutRequest.create({ key, value, lease: keepsLeases ? lease : 0n });
-        return RequestOp.create({ request: { case: "requestPut", value: put } });
+      success: writes.flatMap(({ record }) => {
+        const { key, value, lease } = record;
+        const puts = [PutRequest.create({ key, value, lease: keepsLeases ? lease : 0n })];
+        const mark = importMarkOf(record);
+        if (mark !== null) puts.push(PutRequest.create({ key: mark }));
+        return puts.map((put) => RequestOp.create({ request: { case: "requestPut", value: put } }));
       }),
     });
     try {

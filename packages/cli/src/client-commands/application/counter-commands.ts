@@ -16,7 +16,8 @@ const details = `After a restore or recovery that may have lost writes, a counte
 number above every ID in use, and above the batches that running replicas still hold. Nothing is ever lowered.
 
 With --missing, the number is the floor of every counter under the prefix that the restored data lack, including all that
-are created later. Their IDs continue above it. Counters that the restored data have must each be raised by name.`;
+are created later. Their IDs continue above it. Counters that the restored data have must each be raised by name.
+So must those that an import has created or changed.`;
 
 /** Adds the commands. */
 export function addCounterCommands(program: Command, io: CommandIo): void {

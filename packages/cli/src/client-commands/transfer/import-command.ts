@@ -48,7 +48,10 @@ cluster.
 
 A state machine is copied whole, without the records of its running replicas. If this cluster has it in another state, the import
 writes nothing, unless --on-conflict keep skips the machine. A machine in the format of Quorate 0.7.0 must first be converted with
-'quorate machine activate'.`;
+'quorate machine activate'.
+
+A counter is never lowered, and raises and floors are not copied. If the import creates or changes a counter, its next() fails until
+you run 'quorate counter raise NAME NUMBER', because the source may have given more IDs.`;
 
 /** Adds the command. */
 export function addImportCommand(program: Command, io: CommandIo): void {
@@ -85,6 +88,7 @@ export function addImportCommand(program: Command, io: CommandIo): void {
         await source?.close();
       }
       report(context, result);
+      if (result.counters > 0) io.stderr.write(counterWarning(result.counters));
       if (result.verification?.isComplete !== false) return;
       const { missing, different, examples } = result.verification;
       const text = `${missing} keys are missing and ${different} differ, for example ${examples.join(", ")}`;
@@ -94,6 +98,11 @@ export function addImportCommand(program: Command, io: CommandIo): void {
       );
     },
   });
+}
+
+function counterWarning(count: number): string {
+  const counters = count === 1 ? "1 counter" : `${count} counters`;
+  return `Warning: the import wrote ${counters}. An imported counter's next() fails until you raise it above every ID in use: quorate counter raise NAME NUMBER\n`;
 }
 
 type Modes = { readonly leases: LeaseMode; readonly onConflict: ConflictMode };
