@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { memberIdOf } from "@quorate/member";
 import { rescueMember } from "@quorate/member/node";
-import { freePort, until } from "@quorate/testkit";
+import { until } from "@quorate/testkit";
 import { errorOf, itemsOf, type ListMember, listMachine, names, ownMembers, patient } from "./own-members.ts";
 
 const options = { timeout: 60_000 };
@@ -171,22 +171,28 @@ test(
   },
 );
 
-test("a voter can be replaced while a throw waits for it", options, async (context) => {
-  const { cluster, all } = await three(context);
-  const [a, , c] = all;
+test("a voter that returns without its data ends the wait", options, async (context) => {
+  const cluster = await ownMembers(context);
+  const start = (name: string) =>
+    cluster.start(name, listMachine(), {
+      peers: undefined,
+      listen: cluster.peers[name] ?? "",
+      join: Object.values(cluster.peers),
+      bootstrapExpect: 3,
+    } as never);
+  const [a, , c] = await Promise.all([start("a"), start("b"), start("c")]);
+  await a.propose("first", patient);
+  await itemsOf(c);
   await c.stop();
+  rmSync(cluster.dirOf("c"), { recursive: true });
   const bad = assert.rejects(a.propose("bad", patient), rejected);
   await until(() => isRefused(a));
   await assert.rejects(a.propose("next", { timeoutMs: 100 }), {
     message: new RegExp(`c \\(ID ${c.member.id}\\)`),
   });
-  const peers = { ...cluster.peers, d: `127.0.0.1:${await freePort()}` };
-  const [d] = await Promise.all([
-    cluster.start("d", listMachine(), { peers, join: true }),
-    a.member.replaceMember(c.member.id, { id: memberIdOf("quorate", "d"), name: "d", addresses: [peers.d] }),
-  ]);
+  const empty = await start("c");
   await bad;
-  assert.deepEqual(await itemsOf(d), ["first"]);
+  assert.deepEqual(await itemsOf(empty), ["first"]);
 });
 
 test(
@@ -202,5 +208,24 @@ test(
     await until(() => isRefused(a));
     await cluster.start("c", listMachine());
     await bad;
+  },
+);
+
+test(
+  "a member that has run a command stops when its replay meets the rejection",
+  options,
+  async (context) => {
+    const cluster = await ownMembers(context, ["a"]);
+    const a = await cluster.startWithoutCommits(listMachine());
+    await assert.rejects(a.propose("bad"), rejected);
+    await a.member.beforeStop?.();
+    const dataDir = cluster.crash();
+    await a.stop();
+    // These are the notes of a standby that has run the command, and was passed over.
+    rmSync(`${dataDir}/state/.withheld`);
+    assert.match(
+      (await (await cluster.start("a", lenient, { dataDir })).failed).message,
+      /outcomes of entries .* differ/,
+    );
   },
 );

@@ -256,6 +256,11 @@ test("deep comparisons and copies see the entries of a Map or Set of the state",
       shown: ({ set }) => [Object.prototype.toString.call(set), set instanceof Set, inspect(set)],
       borrowed: ({ other }) => Map.prototype.get.call(other.map, 1) as unknown,
       borrowedLater: ({ set }) => void (set.constructor === Set && Set.prototype.add.call(set, 2)),
+      borrowedRead({ other: { map } }) {
+        const get = (key: number): unknown => Map.prototype.get.call(map, key);
+        const first = map.constructor === Map && get(1);
+        return [first, map.set(5, 3) && get(5), map.delete(5) && Map.prototype.has.call(map, 5)];
+      },
       consuming: ({ set }, items: number[]) => [items.shift(), isDeepStrictEqual(set, new Set(items))],
       cloned: ({ set }) => structuredClone(set),
     },
@@ -268,6 +273,7 @@ test("deep comparisons and copies see the entries of a Map or Set of the state",
   );
   await assert.rejects(a.propose("borrowed"), /incompatible receiver/);
   await assert.rejects(a.propose("borrowedLater"), /not through its class/);
+  assert.deepEqual(await a.propose("borrowedRead"), [2, 3, false]);
   assert.deepEqual(await a.propose("consuming", [0, 1]), [0, true]);
   assert.equal(await a.propose("changed"), true);
   assert.deepEqual(await a.propose("plain"), [true, false]);

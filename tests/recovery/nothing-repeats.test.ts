@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Client, connect } from "@quorate/client";
 import { AlarmType } from "@quorate/store";
-import { scratch } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
@@ -158,15 +158,38 @@ test("an import that overwrites lowers no counter, and other keys as usual", opt
   const site = await setUp(context);
   const client = await site.connect();
   const next = async (prefix: string) => (await site.connect(prefix)).counter("ids").next();
-  const others = ["/quorate/map/counter/a", "/app/map/totals/counter/a", "/app/counter/text"];
+  const others = [
+    "/quorate/map/counter/a",
+    "/app/map/totals/counter/a",
+    "/app/counter/text",
+    "/config/counter/replicas",
+  ];
   for (const key of others) await client.put(key, key.endsWith("text") ? "a" : "1");
-  assert.deepEqual([await next("/quorate/"), await next("/app/")], [1, 1]);
+  assert.equal(await next("/quorate/"), 1);
   await site.exportKeys();
   for (const key of others) await client.put(key, "2");
-  assert.deepEqual([await next("/quorate/"), await next("/app/")], [1001, 1001]);
+  assert.equal(await next("/quorate/"), 1001);
   assert.doesNotMatch(await site.importKeys("overwrite"), /raise/);
-  assert.deepEqual([await next("/quorate/"), await next("/app/")], [2001, 2001]);
+  assert.equal(await next("/quorate/"), 2001);
   for (const key of others) assert.notEqual((await client.get(key))?.text(), "2");
+});
+
+test("an import that overwrites does not set a schedule back", options, async (context) => {
+  const site = await setUp(context);
+  const client = await site.connect();
+  const slots: number[] = [];
+  const job = client.schedule("tick", "* * * * * *", ({ slot }) => void slots.push(Number(slot)));
+  await until(() => slots.length > 0);
+  await site.exportKeys();
+  const exported = slots.length;
+  await until(() => slots.length > exported);
+  await job.stop();
+  const values = async () =>
+    (await client.getAll("/quorate/schedule/")).filter(({ lease }) => !lease).map((one) => one.text());
+  const before = await values();
+  assert.notDeepEqual(before, []);
+  await site.importKeys("overwrite");
+  assert.deepEqual(await values(), before);
 });
 
 test("a counter that an import creates or changes rejects until it is raised", options, async (context) => {
@@ -175,7 +198,7 @@ test("a counter that an import creates or changes rejects until it is raised", o
   const source = await site.connect();
   // More than one transaction holds.
   await Promise.all(Array.from({ length: 130 }, (_, at) => source.counter(`total-${at}`).add()));
-  await Promise.all([next("a/b"), next("ids", "/app/"), source.counter("changed").raise(5000)]);
+  await Promise.all([next("a/b"), next("ids"), source.counter("changed").raise(5000)]);
   await site.exportKeys();
   await site.startEmpty();
   assert.equal(await next("changed"), 1);
@@ -183,7 +206,7 @@ test("a counter that an import creates or changes rejects until it is raised", o
   const counter = (await site.connect()).counter("a/b");
   assert.deepEqual([await counter.add(), await counter.get()], [1001, 1001]);
   await site.raise("--missing", "0");
-  for (const [name, prefix] of [["a/b"], ["changed"], ["ids", "/app/"]] as const)
+  for (const [name, prefix] of [["a/b"], ["changed"], ["ids", "/quorate/"]] as const)
     await assert.rejects(next(name, prefix), { ...unraised, message: /import.*raise the counter/ });
   await site.exportKeys();
   await counter.raise(3000);

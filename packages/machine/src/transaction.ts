@@ -7,7 +7,6 @@
  */
 
 import { type BeforeChange, Change, ChangeKind, performChange } from "./change.ts";
-import { checkUntouched } from "./collection-handle.ts";
 import { insideCommand } from "./command-scope.ts";
 import type { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
@@ -24,7 +23,7 @@ import {
   type NamedValue,
   UnsupportedValueError,
 } from "./value-codec.ts";
-import { checkProbe, type Draft, Journal, type View } from "./view.ts";
+import { type Draft, Journal, type View } from "./view.ts";
 
 /** Runs a command, changes the state, and returns a copy of the result. If the command or `check` throws, the state is unchanged. */
 export function runCommand<Result>(
@@ -122,18 +121,17 @@ export class Transaction {
     let result: Result;
     try {
       result = work(journal.wrap(this.draft.state, null, null) as never);
+      // Its own failure must not end the process as an unhandled rejection.
+      if (result instanceof Promise) result.catch(() => undefined);
+      journal.checkClasses();
     } finally {
       journal.isOpen = false;
     }
     if (result instanceof Promise) {
-      // Its own failure must not end the process as an unhandled rejection.
-      result.catch(() => undefined);
       throw new TypeError(
         "the result is an instance of Promise, but commands and queries must be synchronous",
       );
     }
-    checkProbe();
-    journal.collections?.forEach(checkUntouched);
     for (const [copy, view] of journal.leaves ?? []) this.compareLeaf(copy, view);
     return result;
   }

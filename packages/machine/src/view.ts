@@ -4,7 +4,7 @@
  */
 
 import { absent, Change, ChangeKind, entryOf, isCollection } from "./change.ts";
-import { collectionHandle, handlerBehind } from "./collection-handle.ts";
+import { callBuiltIn, checkCopy, collectionHandle, copyEntries, handlerBehind } from "./collection-handle.ts";
 import { ObjectTable } from "./object-table.ts";
 import { ArrayOverlay, KeyedOverlay, type Undo, valueOf } from "./overlay.ts";
 import {
@@ -52,7 +52,7 @@ export class Journal {
   /** The arrays that have had holes. */
   holed: Set<ArrayOverlay> | null = null;
   /** The real collections that the function has got. */
-  collections: object[] | null = null;
+  collections: Set<unknown>[] | null = null;
   isOpen = true;
   /** Called from time to time with the number of changes. It may throw. */
   checkMemory: ((changes: number) => void) | null = null;
@@ -75,17 +75,18 @@ export class Journal {
     this.checkOpen();
     let handle = this.handles.get(value);
     if (handle !== undefined) return handle;
-    if (
-      this.handles.size < eagerViewsMax ||
-      isLeaf(value) ||
-      (mode === "collections" && isCollection(value))
-    ) {
+    if (this.handles.size < eagerViewsMax || isLeaf(value) || needsRealCollection(value)) {
       const view = new View(this, value, null);
       this.views.set(value, view);
       ({ handle } = view);
     } else handle = new Proxy(value, (this.scanHandler ??= scanHandlerOf(this)));
     this.handles.add(value, handle);
     this.origins?.push(parent, key, this.changes.length);
+    // Only now, because a collection may contain itself.
+    if (needsRealCollection(value)) {
+      (this.collections ??= []).push(handle as Set<unknown>);
+      copyEntries(handle as Set<unknown>);
+    }
     return handle;
   }
 
@@ -117,6 +118,12 @@ export class Journal {
     if (entry instanceof Change && entry.owner === this) entry.isDead = true;
     this.growth?.removed.push(valueOf(entry));
   };
+
+  /** Call it when the function has returned, and before the journal is closed to it. @throws TypeError */
+  checkClasses(): void {
+    if (probe?.isSpoiled === true) throw new TypeError(probeMessage);
+    this.collections?.forEach(checkCopy);
+  }
 
   close(): void {
     openJournals--;
@@ -193,8 +200,7 @@ export class View implements ProxyHandler<object> {
       const copy = copyLeaf(leaves.get(target) ?? target);
       (journal.leaves ??= new Map()).set(copy, this);
       this.handle = copy;
-    } else if (mode === "collections" && isCollection(target))
-      (journal.collections ??= []).push((this.handle = collectionHandle(target, this)));
+    } else if (needsRealCollection(target)) this.handle = collectionHandle(target, this);
     else this.handle = new Proxy(Array.isArray(target) ? arrayShell : objectShell, this);
   }
 
@@ -305,6 +311,10 @@ export class View implements ProxyHandler<object> {
 
   // --- all containers
 
+  private get isReal(): boolean {
+    return this.journal.collections !== null && handlerBehind(this.handle) !== undefined;
+  }
+
   /** An own property: a value, a cell, or `absent`. */
   private property(key: string | symbol): unknown {
     const { target, overlay } = this;
@@ -325,6 +335,7 @@ export class View implements ProxyHandler<object> {
     const stored = journal.viewBehind(given) ?? null;
     const value = stored?.target ?? given;
     const before = this.entry(key);
+    if (this.isReal) callBuiltIn(this.handle, "set", key, given);
     journal.growth?.inserted.push(value);
     if (Object.is(valueOf(before), value) && before !== absent)
       return void journal.growth?.removed.push(value);
@@ -351,6 +362,7 @@ export class View implements ProxyHandler<object> {
     journal.checkOpen();
     const before = this.entry(key);
     if (before === absent) return false;
+    if (this.isReal) callBuiltIn(this.handle, "delete", key);
     journal.retire(before);
     journal.growth?.removed.push(key);
     journal.record(new Change(journal, this, ChangeKind.delete, key), this.keyed().delete(key));
@@ -444,9 +456,12 @@ export class View implements ProxyHandler<object> {
         };
       case Symbol.toStringTag:
       case "constructor":
-        if (mode === "stack-check") rejectDeepComparison();
-        if (mode === "probe" && this.journal.isOpen) mode = "asked";
-        checkProbe();
+        if (probe === null) rejectDeepComparison();
+        else if (!this.isReal) {
+          probe.asked.add(target);
+          probe.isSpoiled = true;
+          throw new TypeError(probeMessage);
+        }
         return Reflect.get(target, name);
       case "__proto__":
         return undefined;
@@ -525,6 +540,7 @@ export class View implements ProxyHandler<object> {
     journal.checkOpen();
     const keyed = this.keyed();
     if (keyed.size === 0) return;
+    if (this.isReal) callBuiltIn(this.handle, "clear");
     if (journal.growth !== null)
       for (const key of keyed.keys()) journal.growth.removed.push(key, valueOf(keyed.get(key)));
     const undo = keyed.clear((cell) => (cell.isDead ||= cell.owner === journal));
@@ -534,47 +550,53 @@ export class View implements ProxyHandler<object> {
 
 const iteratorPrototype = Reflect.getPrototypeOf(Reflect.getPrototypeOf([].values()) as object);
 
-/**
- * How a Map or Set meets a request for its class, with which Node's deep comparisons begin. Those see no entries behind a proxy.
- *
- * - `stack-check`: it throws if the stack shows a comparison. For queries, and for the commands of 0.7.0.
- * - `unchecked`: for the commands of 0.6.0. Migration: the outcomes of both releases must not change in a replay.
- * - `probe`, then `asked`, then `collections`: see {@link withClasses}.
- */
-let mode: "stack-check" | "unchecked" | "probe" | "asked" | "collections" = "stack-check";
+/** The command that is running: the collections whose class it has asked for, and whether this run must be repeated. */
+let probe: { readonly asked: Set<object>; isSpoiled: boolean } | null = null;
+const probeMessage = "the command runs again, because it needs the class of a Map or Set";
+/** A larger collection is copied only if the command has asked for its own class. */
+const smallCollectionMax = 1024;
 
-function inMode<Result>(given: typeof mode, work: () => Result): Result {
-  const outer = mode;
-  mode = given;
+/**
+ * Runs a command, whose outcome must not depend on a stack trace. If it asks a Map or Set for its class, as Node's deep comparisons do,
+ * that run fails, and `again` runs it with those of `collection-handle.ts`.
+ */
+export function withClasses<Result>(first: () => Result, again: () => Result): Result {
+  const outer = probe;
+  const asked = new Set<object>();
   try {
-    return work();
+    for (let run = first; ; run = again) {
+      const own = (probe = { asked, isSpoiled: false });
+      const result = run();
+      if (!own.isSpoiled) return result;
+    }
   } finally {
-    mode = outer;
+    probe = outer;
   }
 }
 
-/** Migration: runs a command that was proposed by release 0.6.0. */
+function needsRealCollection(value: object): boolean {
+  if (probe === null || probe.asked.size === 0 || !isCollection(value)) return false;
+  return value.size <= smallCollectionMax || probe.asked.has(value);
+}
+
+let allowsDeepComparison = false;
+
+/** Migration: runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
 export function withoutStackCheck<Result>(work: () => Result): Result {
-  return inMode("unchecked", work);
+  allowsDeepComparison = true;
+  try {
+    return work();
+  } finally {
+    allowsDeepComparison = false;
+  }
 }
 
 /**
- * Runs a command, whose outcome must not depend on a stack trace. If it asks a Map or Set for its class, that run fails, and `again` runs
- * it with those of `collection-handle.ts`. Other commands keep proxies, on which `Map.prototype.get.call` and its kind fail loudly.
+ * For queries, and the commands of 0.7.0. Node's deep comparisons see no entries behind a proxy, and read the tag or the constructor first.
+ * So do libraries that work, which only the stack tells apart.
  */
-export function withClasses<Result>(first: () => Result, again: () => Result): Result {
-  const [result, last] = inMode("probe", () => [first(), mode] as const);
-  return last === "asked" ? inMode("collections", again) : result;
-}
-
-/** Fails a run that {@link withClasses} repeats, also if the command has caught the first error. */
-export function checkProbe(): void {
-  if (mode === "asked")
-    throw new TypeError("the command runs again, because it needs the class of a Map or Set");
-}
-
-/** Node's deep comparisons read the tag or the constructor first. So do libraries that work on a proxy, which only the stack tells apart. */
 function rejectDeepComparison(): void {
+  if (allowsDeepComparison) return;
   const limit: unknown = Reflect.get(Error, "stackTraceLimit");
   Reflect.set(Error, "stackTraceLimit", 6);
   const { stack } = new Error("");

@@ -468,3 +468,24 @@ test("a command that compares a Set deeply gets the right result, and its change
     ],
   );
 });
+
+test("a command that asks for classes handles large, nested and cyclic collections", () => {
+  const large = (): Map<number, Set<number>> =>
+    new Map(Array.from({ length: 2000 }, (_, at) => [at, new Set([at])]));
+  const cyclic = new Map<string, unknown>();
+  const initial = { one: large(), other: large(), cyclic: cyclic.set("self", cyclic) };
+  const state = stateOf(initial);
+  const { outcomes } = record(state, [
+    ({ one, other }: typeof initial) => [
+      isDeepStrictEqual(one, other),
+      one.get(7)?.add(8).size,
+      isDeepStrictEqual(one, other),
+    ],
+    (value: typeof initial) => value.cyclic.constructor === Map && value.cyclic.get("self") === value.cyclic,
+    ({ one }: typeof initial) => [...(one.get(7) ?? [])],
+  ]);
+  assert.deepEqual(
+    outcomes.map((one) => "value" in one && one.value),
+    [[true, 2, false], true, [7, 8]],
+  );
+});

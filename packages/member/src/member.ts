@@ -449,12 +449,6 @@ export class Member<Result> {
     return roster.get(id)?.placement?.departure !== undefined || roster.isRemoved(id);
   }
 
-  /** Whether a member has returned without its data under a new ID, or this leader carries out its replacement. @internal */
-  isBeingReplaced(id: NodeId): boolean {
-    const { formerName } = this.engine.replica.roster.get(id)?.placement ?? {};
-    return formerName !== undefined || this.deps.server.changer.replacing === id;
-  }
-
   /** Milliseconds since the last message from a member; null if there was none, or for this member itself. */
   heardAgoMs(peer: NodeId): number | null {
     const heardAtMs = this.engine.transport.stats(peer)?.lastHeardAtMs ?? null;

@@ -60,8 +60,6 @@ const acquaintanceMs = 1000;
 
 /** Carries out one request after another; see the module. */
 export class MembershipChanger {
-  /** The member that a request in progress replaces. */
-  replacing: NodeId | null = null;
   private readonly engine: Engine;
   private readonly checks: MembershipChecks;
   private work: "none" | "request" | "promotion" = "none";
@@ -134,7 +132,6 @@ export class MembershipChanger {
       return await run();
     } finally {
       this.work = "none";
-      this.replacing = null;
     }
   }
 
@@ -192,7 +189,6 @@ export class MembershipChanger {
     const { old, member } = request;
     refuseFor(this.checks.absence(old) ?? this.checks.conflict(member));
     await this.addLearner(member, false, terms);
-    this.replacing = old;
     return afterFirstStep(member, async () => {
       await this.catchUpOrRollBack(member.id, terms);
       return this.propose(

@@ -137,7 +137,7 @@ export class PeerServer {
   readonly checker: PreconditionChecker;
   readonly management: Management;
   private readonly engine: Engine;
-  readonly changer: MembershipChanger;
+  private readonly changer: MembershipChanger;
   private readonly wallNow: () => number;
   private readonly loggedAtStart: number;
   private readonly answerRepair: (bytes: Uint8Array) => Promise<Uint8Array>;

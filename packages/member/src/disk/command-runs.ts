@@ -144,6 +144,14 @@ export class CommandRuns {
           { cause: failure.cause },
         );
     }
+    if (
+      index <= this.deps.notes.passedIndex &&
+      !this.deps.notes.isWithheld(index) &&
+      comparison.self !== null
+    )
+      throw new DifferenceError(
+        `the outcomes of entries ${index}–${index} differ from the cluster's: this member has run a command that was rejected in its absence. Its data are kept. Replace it with an empty member`,
+      );
     // A replay must not run it either.
     await this.deps.notes.withhold(index, this.deps.durableIndex());
     const outcome = this.record(proposal, index, encodeRejection(verdict), 0);

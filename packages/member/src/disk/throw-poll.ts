@@ -5,8 +5,8 @@
  * 2. A leader that waits polls the members. If one has passed the command, it logs that, and those that have thrown fail. A report of a
  *    checksum proves the same. If all withhold the command, it logs the rejection.
  * 3. A member that cannot get to the command withholds it on request: the snapshot that it needs waits for the verdict. So does a member
- *    without a vote. One of those that does not respond is passed over, unless its caller waits for the command. So is a silent
- *    voter that is being replaced, whose successor needs a snapshot too.
+ *    without a vote. One of those that does not respond is passed over, unless its caller waits for the command. So is a voter
+ *    that has returned without its data under a new ID, which needs a snapshot too.
  */
 
 import { pause } from "@quorate/foundation";
@@ -74,9 +74,11 @@ export class ThrowPoll {
       .varint(index)
       .varint(member.inspect().firstIndex)
       .copy();
+    const lost = new Set(
+      member.members().flatMap(({ id, placement }) => (placement?.formerName === undefined ? [] : [id])),
+    );
     const isNeeded = (id: NodeId): boolean =>
-      !member.isBeingReplaced(id) &&
-      (this.voters.includes(id) || (id === proposer && !member.hasDeparted(id)));
+      !lost.has(id) && (this.voters.includes(id) || (id === proposer && !member.hasDeparted(id)));
     const peers = member.status().peers.filter(({ id, health }) => isNeeded(id) || health === "alive");
     const found = new Map(
       await Promise.all(

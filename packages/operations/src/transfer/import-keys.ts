@@ -10,7 +10,7 @@ import { abortable, checkChoice, type OperationOptions, type RpcClient } from ".
 import { OperationError } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
 import { messageOf, quote } from "../text.ts";
-import { isCounterGuard } from "./counter-import.ts";
+import { isCounterGuard } from "./coordination-import.ts";
 import { decryptRecords } from "./encrypted-records.ts";
 import type { ExportRecord } from "./export-format.ts";
 import { type ImportSource, openClusterSource, openFileSource } from "./import-source.ts";
@@ -76,8 +76,8 @@ const examplesMax = 5;
  * Copies keys into the cluster of `target`, from another cluster (etcd or Quorate) or from a file of {@link exportKeys}. A file
  * is validated before anything is written. Keys written before a failure stay, and repeating the import continues it. A failed
  * verification does not throw: check `verification.isComplete`. A state machine is copied whole or not at all: one that the target has
- * in another state is never overwritten, and one in the format of release 0.7.0 is rejected. A counter is never lowered. If the import
- * creates or changes one, its `next` rejects until its `raise` is called.
+ * in another state is never overwritten, and one in the format of release 0.7.0 is rejected. Under the default `coordination.prefix`,
+ * a schedule that the target has is kept, and a counter is never lowered. If the import creates or changes a counter, its `next` rejects until its `raise` is called.
  * @throws OperationError `aborted`, `conflict`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
  * `invalid-argument`, `failed`; ClientError
  */

@@ -21,7 +21,7 @@ import { equalBytes } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { messageOf, quote } from "../text.ts";
-import { importMarkOf, lowersCounter } from "./counter-import.ts";
+import { importMarkOf, setsBack } from "./coordination-import.ts";
 import type { ExportRecord } from "./export-format.ts";
 import type { ImportSource } from "./import-source.ts";
 import { splitBatches } from "./record-batches.ts";
@@ -111,7 +111,7 @@ export class ImportWriter {
     const isSame = equalBytes(record.value, present.value);
     const hasLease = this.leaseMode !== "keep" || record.lease === present.lease;
     if (isSame && hasLease) return { action: "unchanged", record, modRevision: 0 };
-    if (isSame || (this.conflictMode === "overwrite" && !lowersCounter(record, present.value))) {
+    if (isSame || (this.conflictMode === "overwrite" && !setsBack(record, present.value))) {
       return { action: "write", record, modRevision: present.modRevision };
     }
     if (this.conflictMode !== "fail") return { action: "keep", record, modRevision: 0 };

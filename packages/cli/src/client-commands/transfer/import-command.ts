@@ -50,8 +50,9 @@ A state machine is copied whole, without the records of its running replicas. If
 writes nothing, unless --on-conflict keep skips the machine. A machine in the format of Quorate 0.7.0 must first be converted with
 'quorate machine activate'.
 
-A counter is never lowered, and raises and floors are not copied. If the import creates or changes a counter, its next() fails until
-you run 'quorate counter raise NAME NUMBER', because the source may have given more IDs.`;
+Under /quorate/, a schedule is never overwritten and a counter is never lowered. Raises and floors are not copied. If the import
+creates or changes a counter, its next() fails until you run 'quorate counter raise NAME NUMBER', because the source may
+have given more IDs.`;
 
 /** Adds the command. */
 export function addImportCommand(program: Command, io: CommandIo): void {

@@ -1,13 +1,15 @@
 /**
- * Recognizes the keys of counters in an import. The source may have given more IDs since it was read, so the import never lowers a
- * counter, and marks each one that it writes. It knows no `coordination.prefix`, so it goes by a key's name and value.
+ * Recognizes the keys that an import must not set back. The source may have given more IDs and run more slots since it was read. So the
+ * import never lowers a counter, marks each one that it writes, and keeps the target's schedules. It knows only the default
+ * `coordination.prefix`: under any other, such names may be the application's own keys.
  */
 
-import { counterImportKey } from "@quorate/client/key-layout";
+import { counterImportKey, defaultPrefix } from "@quorate/client/key-layout";
 import type { ExportRecord } from "./export-format.ts";
 
-const folder = Buffer.from("/counter/");
-const counterKey = /^(.*\/)counter\/([^/]+)$/s;
+const folders = ["/counter/", "schedule/"].map((name) => Buffer.from(name));
+const counterKey = new RegExp(`^${defaultPrefix}counter/([^/]+)$`);
+const scheduleKey = new RegExp(`^${defaultPrefix}(?:stored-|finished-)?schedule/`);
 const guardKey = /\/counter\/\/(?:floor|(?:raised|imported)\/[^/]+)$/;
 /** Such as an entry of a map that is named "counter". */
 const otherPrimitive = /.\/(?:map|machine|rate-limit|(?:stored-|finished-)?schedule)\//s;
@@ -20,23 +22,23 @@ export function isCounterGuard({ key }: ExportRecord): boolean {
 
 /** The key that marks this counter as imported; null if the record is no counter. */
 export function importMarkOf({ key, value, lease }: ExportRecord): Uint8Array | null {
-  const [, prefix, name] = counterKey.exec(nameOf(key)) ?? [];
-  if (prefix === undefined || name === undefined || otherPrimitive.test(prefix)) return null;
-  if (lease !== 0n || integerOf(value) === null) return null;
-  return Buffer.from(counterImportKey(prefix, "") + name, "latin1");
+  const [, name] = counterKey.exec(nameOf(key)) ?? [];
+  if (name === undefined || lease !== 0n || integerOf(value) === null) return null;
+  return Buffer.from(counterImportKey(defaultPrefix, "") + name, "latin1");
 }
 
-/** Whether the record is a counter, and lower than the target's value. */
-export function lowersCounter(record: ExportRecord, present: Uint8Array): boolean {
+/** Whether the record is a schedule's, or a counter that is lower than the target's value. */
+export function setsBack(record: ExportRecord, present: Uint8Array): boolean {
+  if (scheduleKey.test(nameOf(record.key))) return true;
   if (importMarkOf(record) === null) return false;
   const [from, to] = [integerOf(present), integerOf(record.value)];
   return from !== null && to !== null && to < from;
 }
 
-/** One character for each byte; empty for a key that cannot belong to a counter. */
+/** One character for each byte; empty for a key that cannot belong to a counter or a schedule. */
 function nameOf(key: Uint8Array): string {
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
-  return bytes.includes(folder) ? bytes.toString("latin1") : "";
+  return folders.some((folder) => bytes.includes(folder)) ? bytes.toString("latin1") : "";
 }
 
 function integerOf(value: Uint8Array): number | null {
