@@ -64,8 +64,9 @@ function isHold(ended: EndedProcess, id: bigint): boolean {
  * might then have started empty, and a resumed store must not make the application wait longer than that one.
  */
 function isFromEarlierCluster(store: StoreMember["store"], id: bigint): boolean {
-  // An entry adds at most one revision, so a key below this one is older than a skip of revisions.
-  const floor = store.revision - store.appliedIndex;
+  // An entry adds at most one revision, so a key below this one is older than a skip of revisions. A restart of all replicas
+  // skips too, but only a new beginning records its time, to which it has skipped.
+  const floor = Math.min(store.revision - store.appliedIndex, store.startRecord.atMs * 1000);
   return store.leases.leaseKeys(id).some((key) => {
     const found = store.range(rangeRequest({ key, keysOnly: true }));
     return found.ok && found.response.kvs.some(({ createRevision }) => createRevision < floor);
