@@ -43,7 +43,6 @@ export {
   type PeerSpec,
   peerSpecs,
 } from "./assemble.ts";
-export { autopilotRequester } from "./autopilot/autopilot.ts";
 export { type MemberClock, nextIteration } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";
@@ -122,6 +121,7 @@ export { checkStateMachine, type StateMachineReport } from "./replica/check-stat
 export type { ClusterOrigin } from "./replica/first-state.ts";
 export { OfflineReplica } from "./replica/offline-replica.ts";
 export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";
+export { autopilotRequester } from "./replica/roster.ts";
 export { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 export { resolveTiming, type TickTiming, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 export type { MemberTracer, SendTraceNote } from "./tracer.ts";

@@ -16,14 +16,15 @@ import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { hasChosenVoters } from "../migrations.ts";
 import { requestKind } from "../peer-requests.ts";
-import type {
-  AutopilotState,
-  Candidate,
-  ClientWhen,
-  Departure,
-  MemberInfo,
-  NewMember,
-  Placement,
+import {
+  type AutopilotState,
+  autopilotRequester,
+  type Candidate,
+  type ClientWhen,
+  type Departure,
+  type MemberInfo,
+  type NewMember,
+  type Placement,
 } from "../replica/roster.ts";
 import {
   type ClusterView,
@@ -54,9 +55,6 @@ export type AutopilotDeps = {
   /** Whether this member is stopping. */
   readonly isStopping: () => boolean;
 };
-
-/** In the configuration history, the requester of each decision is this, followed by the reason. @internal */
-export const autopilotRequester = "autopilot: ";
 
 const observeEveryMs = 500;
 /** When no client has taken a free place for this long, there are none. */

@@ -113,6 +113,9 @@ export type ChangeContext = {
   readonly origin: { readonly member: NodeId; readonly nonce: number; readonly serial: number };
 };
 
+/** In the configuration history, the requester of the autopilot's decisions is this, followed by the reason. @internal */
+export const autopilotRequester = "autopilot: ";
+
 /** A configuration that took effect. */
 export type ConfigVersion = {
   /** 1 for the first configuration, rising by one. */
