@@ -39,8 +39,9 @@ async function passing(line: string): Promise<readonly RunRecord[]> {
   const { runs } = JSON.parse(readFileSync(join(folder, "report/report.json"), "utf8")) as {
     runs: RunRecord[];
   };
-  for (const { verdict, figures } of runs) {
-    assert.deepEqual(verdict, { kind: "pass" });
+  for (const { finding, problem, figures } of runs) {
+    assert.deepEqual(finding, { kind: "pass" });
+    assert.doesNotMatch(problem ?? "", /never happened|must not/);
     assert.ok(figures.answered > 0 && figures.faults > 0, said);
   }
   return runs;
@@ -90,7 +91,8 @@ test("the lab fails a run whose writes pause for longer than the scenario expect
     JSON.stringify({ name: "pause", members: 1, safetyMs: 4000, faults, expect }),
   );
   const { code, said } = await quorate("lab --scenario pause.json --out pause");
-  assert.match(said, /no write was acknowledged for \d+ ms; expected: at most 500 ms/);
+  assert.match(said, /without a response to a command is \d+ ms; expected: 0 to 500 ms/);
+  assert.match(said, /; the cluster did not recover from the loss of its leader/);
   assert.notEqual(code, 0);
 });
 

@@ -26,8 +26,8 @@ test("reports of one run, of a failed campaign and of the lab fit a phone", {
   const { run: options, titles } = makeExperiment();
   const run = await runSeed(plan.seed, { ...options, makePlan: () => plan, repeatsEvery: 0, measures: true });
   const word = "a_long_name_without_a_space".repeat(4);
-  const passed = recordOf(run, { problem: null, replay: `quorate sim --scenario ${word}.yaml` });
-  const failed: RunRecord = { ...passed, name: word, problem: word };
+  const passed = recordOf(run, { replay: `quorate sim --scenario ${word}.yaml` });
+  const failed: RunRecord = { ...passed, name: word, problem: word, verdict: { kind: "unmet", text: word } };
   const checks = [
     { id: "linearizability", title: "one order explains all responses", result: "inconclusive" },
   ] as const;

@@ -10,8 +10,8 @@ export { bytesOf, textOf } from "@quorate/testkit/text";
 export type { VirtualTime } from "@quorate/testkit/virtual-time";
 export { Priority } from "@quorate/testkit/virtual-time";
 export { type CampaignOptions, type CampaignRun, runPlan, runSeed } from "./campaign/campaign.ts";
-export { compareWithExpected, describeMissedFaults } from "./campaign/expectation.ts";
 export { type Experiment, makeExperiment } from "./campaign/experiment.ts";
+export { exitCodes, type FinalVerdict, type Unfinished, worstVerdict } from "./campaign/final-verdict.ts";
 export { PairMemory, unreportedRunsMax } from "./campaign/pair-memory.ts";
 export {
   failureOf,
@@ -31,7 +31,7 @@ export { describeLinks, faultyLinks } from "./faults/network-faults.ts";
 export { describeMembers, knowsNames, type Selectable, select } from "./faults/selection.ts";
 export { allCheckers, checkerTitles } from "./invariants/all-checkers.ts";
 export type { Checker, MakeChecker } from "./invariants/checker.ts";
-export { describeVerdict, exitCodes, type Verdict as RunVerdict } from "./invariants/verdict.ts";
+export { describeVerdict, type Verdict as RunVerdict } from "./invariants/verdict.ts";
 export { type CheckOptions, checkHistory, type HistoryReport } from "./linearizability/check-history.ts";
 export type { Model, Operation } from "./linearizability/history.ts";
 export {
@@ -48,12 +48,7 @@ export {
 export type { Evidence, Verdict } from "./linearizability/search.ts";
 export { type RunMeasurement, recoveriesMs, type Spread } from "./measure/measurement.ts";
 export { RunMeter } from "./measure/run-meter.ts";
-export {
-  compareWithThresholds,
-  describeBroken,
-  type ThresholdResult,
-  type Thresholds,
-} from "./measure/thresholds.ts";
+export type { ThresholdResult, Thresholds } from "./measure/thresholds.ts";
 export { type CoverageCounts, expectedMarks, registryMarks } from "./observe/coverage.ts";
 export type { Ghost } from "./observe/ghost.ts";
 export type { Observation, Seen } from "./observe/observation.ts";
@@ -99,6 +94,7 @@ export {
   type RunRecord,
   RunRecordStore,
   recordOf,
+  unfinishedRecord,
 } from "./report/run-record.ts";
 export { type Markup, markup } from "./report/web-page.ts";
 export { findScenarios, scenarioNames } from "./scenario/built-in-scenarios.ts";

@@ -50,7 +50,7 @@ const run = await runSeed(plan.seed, {
   repeatsEvery: 1,
   measures: true,
 });
-const good = recordOf(run, { problem: null, replay: "quorate sim --scenario kill.json" });
+const good = recordOf(run, { replay: "quorate sim --scenario kill.json" });
 const verdict = { kind: "violation", invariant: "S1", node: hostile, atUs: 900_000, text: hostile } as const;
 const bad: RunRecord = {
   ...good,
@@ -58,6 +58,7 @@ const bad: RunRecord = {
   problem: hostile,
   replay: hostile,
   verdict,
+  finding: verdict,
   flavour: hostile,
 };
 
@@ -143,6 +144,34 @@ test("the JUnit report has one testcase per run, with a replay command for failu
   );
 });
 
+test("the reports of an interrupted campaign do not show a pass", () => {
+  const interrupted = { ...input([good]), isInterrupted: true };
+  assert.match(reportPage(interrupted), /"badge bad">interrupted</);
+  assert.match(reportJson(interrupted), /^"verdict": "interrupted",$/m);
+  assert.match(junitText(interrupted), /tests="2" failures="0" errors="1"/);
+});
+
+test("a run has the verdict pass if its checks find what its scenario expects, and only then", () => {
+  const violated = { ...run, report: { ...run.report, verdict } };
+  const expecting = (invariant: string) => {
+    const [scenario = null] = readScenarios({ name: "x", expect: { verdict: "violation", invariant } });
+    return { scenario, replay: "" };
+  };
+  const records = [
+    recordOf(violated, expecting("S1")),
+    recordOf(violated, expecting("S2")),
+    recordOf(run, expecting("S1")),
+  ];
+  assert.deepEqual(
+    records.map((record) => [record.verdict.kind, record.finding?.kind, record.problem === null]),
+    [
+      ["pass", "violation", true],
+      ["violation", "violation", false],
+      ["unmet", "pass", false],
+    ],
+  );
+});
+
 test("the JSON report has a version, the summary, and a run per line", () => {
   const text = reportJson(input([good, bad]));
   const report = JSON.parse(text) as {
@@ -150,7 +179,7 @@ test("the JSON report has a version, the summary, and a run per line", () => {
     readonly summary: { readonly runs: number; readonly failed: number };
     readonly runs: readonly RunRecord[];
   };
-  assert.equal(report.format, 1);
+  assert.equal(report.format, 2);
   assert.deepEqual([report.summary.runs, report.summary.failed], [2, 1]);
   assert.deepEqual(report.runs[0], JSON.parse(JSON.stringify(good)));
   assert.equal(text.split("\n").filter((line) => line.startsWith('{"name"')).length, 2);

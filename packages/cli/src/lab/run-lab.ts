@@ -5,14 +5,17 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ClientError } from "@quorate/client";
+import { errorMessage } from "@quorate/foundation";
 import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import {
-  exitCodes,
   makeExperiment,
+  type ReportInput,
   type RunRecord,
   recoveriesMs,
   type Scenario,
   summarize,
+  type Unfinished,
+  unfinishedRecord,
 } from "@quorate/sim";
 import {
   checkRunnable,
@@ -21,15 +24,15 @@ import {
   type LocalTarget,
   remarksOn,
   runLive,
+  splitCheckable,
   type Target,
 } from "@quorate/stack-sim/lab";
 import { failure, usageError } from "../command-error.ts";
 import { childMemberEnvironment } from "../serve/node-settings.ts";
-import { worse } from "../sim/campaign-tally.ts";
 import { commit } from "../sim/commit.ts";
-import { loadScenarios } from "../sim/run-scenarios.ts";
+import { isBuiltIn, loadScenarios } from "../sim/run-scenarios.ts";
 import { commandText } from "../sim/sim-options.ts";
-import { Interruption, prepareReport, print, writeReport } from "../sim/sim-session.ts";
+import { Interruption, prepareReport, print, removeReport, writeReport } from "../sim/sim-session.ts";
 import { ProgressLine, progressBar } from "../terminal/progress.ts";
 import { alignColumns } from "../terminal/table.ts";
 import { memberCommand } from "./member-command.ts";
@@ -54,19 +57,20 @@ const columns = ["result", "calls", "failed", "recovery", "outage", "lag", "SHA-
 /** Rows are printed as the runs finish, so these cells reserve the width of each column. */
 const widestCells = ["FAILED", "99999", "99.9 %", "99999 ms", "9999 ms", "9999 ms", "ffffffff"];
 
+/** A scenario as the lab runs it, and how that differs from a simulated run. */
+type LabScenario = Scenario & { readonly remarks: readonly string[] };
+
 /** Runs the lab, and returns the exit code. */
 export async function runLab(options: LabOptions): Promise<number> {
+  if (options.report !== undefined) removeReport(options.report);
   const target = targetOf(options);
-  const members = options.members ?? (options.scenario === undefined ? 3 : undefined);
-  const scenarios: Scenario[] = [];
-  for (const source of options.scenario ?? suite)
-    for (const { plan, ...rest } of await loadScenarios(source, makeExperiment()))
-      scenarios.push({ ...rest, plan: { ...plan, members: members ?? plan.members } });
+  const scenarios = await scenariosOf(options);
   const interruption = new Interruption();
   try {
     for (const scenario of scenarios) checkRunnable(scenario, target);
     if (options.report !== undefined) prepareReport(options.report);
-    return (await runAll(scenarios, target, options, interruption.signal)) || interruption.exitCode;
+    const records = await runAll(scenarios, target, options, interruption.signal);
+    return interruption.exitCode(records.map(({ verdict }) => verdict.kind));
   } catch (error) {
     throw error instanceof LabError || error instanceof ClientError
       ? failure(error.message, { cause: error })
@@ -76,62 +80,104 @@ export async function runLab(options: LabOptions): Promise<number> {
   }
 }
 
+async function scenariosOf(options: LabOptions): Promise<readonly LabScenario[]> {
+  const members = options.members ?? (options.scenario === undefined ? 3 : undefined);
+  const scenarios: LabScenario[] = [];
+  for (const source of options.scenario ?? suite)
+    for (const read of await loadScenarios(source, makeExperiment())) {
+      // Users cannot remove what only the simulator can check from a built-in scenario.
+      const { checkable, unchecked } = isBuiltIn(source)
+        ? splitCheckable(read)
+        : { checkable: read, unchecked: [] };
+      scenarios.push({
+        ...checkable,
+        plan: { ...read.plan, members: members ?? read.plan.members },
+        remarks: [...remarksOn(read), ...unchecked.map((text) => `only the simulator checks ${text}`)],
+      });
+    }
+  return scenarios;
+}
+
+/** Returns a record for each scenario, finished or not. An error is rethrown after the report is written. */
 async function runAll(
-  scenarios: readonly Scenario[],
+  scenarios: readonly LabScenario[],
   target: Target,
   { out, report }: LabOptions,
   signal: AbortSignal,
-): Promise<number> {
+): Promise<readonly RunRecord[]> {
+  const startedAt = new Date();
+  const records: RunRecord[] = [];
+  const leaveRest = ({ kind, text }: Unfinished): void => {
+    for (const [place, { plan }] of scenarios.slice(records.length).entries())
+      records.push(unfinishedRecord(plan, { kind, text: place === 0 ? text : "not started" }, commandText()));
+  };
+  try {
+    for await (const record of runInTurn(scenarios, target, out, signal)) records.push(record);
+  } catch (error) {
+    if (!signal.aborted) {
+      leaveRest({ kind: "aborted", text: errorMessage(error) });
+      await writeLabReport(report, target, { records, startedAt, isInterrupted: false });
+      throw error;
+    }
+    leaveRest({ kind: "interrupted", text: "a signal stopped the run" });
+  }
+  const { checks, verdicts } = summarize(records, new Map());
+  if (checks.length > 0) print(["", ...alignColumns([["check", "result"], ...checks], [false, false]), ""]);
+  print([`${signal.aborted ? "interrupted: " : ""}${verdicts.pass} of ${records.length} passed`]);
+  await writeLabReport(report, target, { records, startedAt, isInterrupted: signal.aborted });
+  return records;
+}
+
+/** Runs the scenarios, and prints a row for each. */
+async function* runInTurn(
+  scenarios: readonly LabScenario[],
+  target: Target,
+  out: string | undefined,
+  signal: AbortSignal,
+): AsyncGenerator<RunRecord> {
   const progress = new ProgressLine(process.stderr, process.env);
   const sizingRows = [["scenario", ...widestCells], ...scenarios.map(({ plan }) => [plan.name])];
   const isNumber = [false, ...columns.map(() => true)];
   const row = (name: string, cells: readonly string[]): string =>
     alignColumns([[name, ...cells], ...sizingRows], isNumber)[0] ?? "";
-  const startedAt = new Date();
-  const records: RunRecord[] = [];
-  let exitCode = 0;
-  for (const scenario of scenarios) {
-    progress.show(() => `${progressBar(records.length / scenarios.length)} ${scenario.plan.name}`);
+  for (const [place, scenario] of scenarios.entries()) {
+    progress.show(() => `${progressBar(place / scenarios.length)} ${scenario.plan.name}`);
     const directory = makeRunDirectory(out);
     let run: LiveRun | null = null;
     try {
       run = await runLive(scenario, { target, directory, signal });
-    } catch (error) {
-      if (signal.aborted) break;
-      throw error;
     } finally {
       progress.clear();
       if (run === null || run.record.problem === null) rmSync(directory, { recursive: true, force: true });
     }
     const { record, historyPage } = run;
-    if (records.length === 0) print([row("scenario", columns)]);
-    records.push({ ...record, replay: commandText() });
-    print([row(record.name, cellsOf(run)), ...remarksOn(scenario).map((remark) => `  note: ${remark}`)]);
-    if (record.problem === null) continue;
-    if (historyPage !== null) writeFileSync(join(directory, "history.html"), historyPage);
-    print([`  ${record.problem}`, `  kept: ${directory}`]);
-    exitCode = worse(exitCode, exitCodes[record.verdict.kind] || exitCodes.unknown);
+    if (place === 0) print([row("scenario", columns)]);
+    print([row(record.name, cellsOf(run)), ...scenario.remarks.map((remark) => `  note: ${remark}`)]);
+    if (record.problem !== null) {
+      if (historyPage !== null) writeFileSync(join(directory, "history.html"), historyPage);
+      print([`  ${record.problem}`, `  kept: ${directory}`]);
+    }
+    yield { ...record, replay: commandText() };
   }
-  const { checks } = summarize(records, new Map());
-  if (checks.length > 0) print(["", ...alignColumns([["check", "result"], ...checks], [false, false]), ""]);
-  const passed = records.filter(({ problem }) => problem === null).length;
-  print([`${signal.aborted ? "interrupted: " : ""}${passed} of ${records.length} passed`]);
-  if (report === undefined) return exitCode;
-  const title = `${{ quorate: "Quorate", etcd: "etcd", remote: "A running cluster" }[target.kind]} under real faults`;
-  const line = await writeReport(report, {
-    ...{
-      title,
-      command: commandText(),
-      commit: commit(),
-      isLive: true,
-      jobs: 1,
-      isInterrupted: signal.aborted,
-    },
+}
+
+async function writeLabReport(
+  directory: string | undefined,
+  { kind }: Target,
+  {
+    records,
+    startedAt,
+    isInterrupted,
+  }: Pick<ReportInput, "records" | "isInterrupted"> & { readonly startedAt: Date },
+): Promise<void> {
+  if (directory === undefined) return;
+  const title = `${{ quorate: "Quorate", etcd: "etcd", remote: "A running cluster" }[kind]} under real faults`;
+  const line = await writeReport(directory, {
+    ...{ title, command: commandText(), commit: commit(), isLive: true, jobs: 1, isInterrupted },
     ...{ startedAt: startedAt.toISOString(), wallMs: Date.now() - startedAt.getTime() },
     ...{ records, coverage: new Map(), titles: makeExperiment().titles },
   });
   print([line]);
-  return exitCode;
 }
 
 function cellsOf({ record: { problem, figures, measurement }, sha256 }: LiveRun): readonly string[] {

@@ -6,7 +6,7 @@ import { randomInt } from "node:crypto";
 import { rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { formatDuration } from "@quorate/foundation";
-import { describeVerdict, exitCodes } from "@quorate/sim";
+import { describeVerdict } from "@quorate/sim";
 import { stackInvariants } from "@quorate/stack-sim";
 import { LabError } from "@quorate/stack-sim/lab";
 import {
@@ -60,7 +60,7 @@ export async function runSoakCommand(options: SoakCommandOptions): Promise<numbe
     print([
       `${isKept ? "FAILED" : interruption.signal.aborted ? "interrupted" : "passed"}: ${summaryOf(result)}`,
     ]);
-    return exitCodes[result.verdict.kind] || interruption.exitCode;
+    return interruption.exitCode([result.verdict.kind]);
   } catch (error) {
     throw error instanceof LabError ? failure(error.message, { cause: error }) : error;
   } finally {

@@ -2,18 +2,25 @@
  * The running totals of a campaign, and their summary lines.
  */
 
-import { type CampaignRun, exitCodes, isPairMark, type Pair, pairMark } from "@quorate/sim";
+import {
+  type CampaignRun,
+  type FinalVerdict,
+  isPairMark,
+  type Pair,
+  pairMark,
+  type RunRecord,
+} from "@quorate/sim";
 
 const minuteUs = 60_000_000;
 
 export class CampaignTally {
   runs = 0;
   failed = 0;
-  exitCode = 0;
   private virtualUs = 0;
   /** Runs in which a checker used up its work budget. */
   private undecided = 0;
-  private readonly verdicts = new Map<string, number>();
+  /** The failed runs by verdict. */
+  readonly verdicts = new Map<FinalVerdict["kind"], number>();
   private readonly contracts = new Map<string, number>();
   private readonly flavours = new Map<string, number>();
   /** How often each event occurred. */
@@ -27,23 +34,17 @@ export class CampaignTally {
     this.pairs = pairs;
   }
 
-  /** Adds a run. `isExpected`: whether its verdict was the expected one; by default, whether it passed. */
-  add(
-    { plan, report }: CampaignRun,
-    flavour: string,
-    isExpected: boolean = report.verdict.kind === "pass",
-  ): void {
+  /** Adds a run. */
+  add({ plan, report }: CampaignRun, { flavour, verdict }: RunRecord): void {
     this.runs++;
     if (report.figures.search === "not finished") this.undecided++;
     this.virtualUs += report.virtualUs;
     for (const [name, count] of report.coverage) raise(this.marks, name, count);
     raise(this.contracts, plan.contract, 1);
     raise(this.flavours, flavour === "" ? "none" : flavour, 1);
-    if (isExpected) return;
+    if (verdict.kind === "pass") return;
     this.failed++;
-    // A scenario may expect a different verdict.
-    raise(this.verdicts, report.verdict.kind === "pass" ? "not as expected" : report.verdict.kind, 1);
-    this.exitCode = worse(this.exitCode, exitCodes[report.verdict.kind]);
+    raise(this.verdicts, verdict.kind, 1);
   }
 
   /** The campaign's speed, as a phrase. */
@@ -55,7 +56,9 @@ export class CampaignTally {
 
   /** One line. */
   summary(realMs: number): string {
-    const kinds = [...this.verdicts].map(([kind, count]) => `${count} ${kind}`).join(", ");
+    const kinds = [...this.verdicts]
+      .map(([kind, count]) => `${count} ${kind === "unmet" ? "not as expected" : kind}`)
+      .join(", ");
     const verdict =
       this.failed === 0
         ? this.undecided === 0
@@ -117,19 +120,4 @@ function counts(map: ReadonlyMap<string, number>): string {
     .sort(([one, many], [other, more]) => more - many || (one < other ? -1 : 1))
     .map(([name, count]) => `${name} ${count}`)
     .join(", ");
-}
-
-/** Exit codes by severity: faults of the cluster come before inconclusive checks. */
-const worstFirst: readonly number[] = [
-  exitCodes.violation,
-  exitCodes.crash,
-  exitCodes.liveness,
-  exitCodes.nondeterminism,
-  exitCodes.unknown,
-  exitCodes.pass,
-];
-
-/** The worse of two exit codes. */
-export function worse(one: number, other: number): number {
-  return worstFirst.indexOf(one) <= worstFirst.indexOf(other) ? one : other;
 }

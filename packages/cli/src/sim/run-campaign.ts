@@ -6,7 +6,6 @@
 import { availableParallelism } from "node:os";
 import {
   type CampaignOptions,
-  describeVerdict,
   hasClusterHost,
   PairMemory,
   type Plan,
@@ -89,7 +88,7 @@ class CampaignCommand {
     try {
       for await (const run of this.runs()) {
         await this.take(run);
-        if (run.report.verdict.kind !== "pass" && this.task.options.keepGoing !== true) break;
+        if (session.tally.failed > 0 && this.task.options.keepGoing !== true) break;
         this.showProgress();
       }
     } finally {
@@ -97,7 +96,7 @@ class CampaignCommand {
       session.progress.clear();
     }
     await this.sumUp();
-    return session.exitCode(session.tally.exitCode);
+    return session.exitCode;
   }
 
   /** A single seed runs in this process, where a debugger can attach, unless lines are counted. Several run in workers. */
@@ -115,16 +114,14 @@ class CampaignCommand {
   private async take(run: PoolRun): Promise<void> {
     const { options } = this.task;
     const { tally, recordStore } = this.session;
-    const { verdict } = run.report;
-    const isFailed = verdict.kind !== "pass";
     const directed = pairFlavourOf(run.plan.name);
     const flags = replayFlags(directed === null ? options : { ...options, flavour: directed });
     const replay = `quorate sim --seed ${run.seed}${flags}`;
-    const record = recordOf(run, { problem: isFailed ? describeVerdict(verdict) : null, replay });
-    tally.add(run, record.flavour);
+    const record = recordOf(run, { replay });
+    tally.add(run, record);
     recordStore.add(record);
     if (options.seed !== undefined) print(this.details(run, record));
-    if (isFailed) await this.tellFailure(run, replay);
+    if (record.problem !== null) await this.tellFailure(run, replay);
   }
 
   private async tellFailure({ plan, report, hasDied, seed }: PoolRun, again: string): Promise<void> {

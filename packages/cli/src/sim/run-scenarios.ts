@@ -8,11 +8,7 @@ import { basename } from "node:path";
 import { nearest, shellWord } from "@quorate/foundation";
 import {
   type CampaignRun,
-  compareWithExpected,
-  compareWithThresholds,
-  describeBroken,
   type Experiment,
-  exitCodes,
   findScenarios,
   recordOf,
   runSeed,
@@ -24,7 +20,6 @@ import { usageError } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
 import { progressBar } from "../terminal/progress.ts";
 import { encodeLines } from "../terminal-text.ts";
-import { worse } from "./campaign-tally.ts";
 import { missingTrace, type SimTask } from "./experiment.ts";
 import { reportFailure } from "./failure-report.ts";
 import { logFiles } from "./member-logs.ts";
@@ -54,7 +49,6 @@ class ScenarioCommand {
   private readonly scenarios: readonly Scenario[];
   private readonly task: SimTask;
   private readonly session: SimSession;
-  private exitCode = 0;
 
   constructor(source: string, scenarios: readonly Scenario[], task: SimTask, session: SimSession) {
     this.source = source;
@@ -73,15 +67,14 @@ class ScenarioCommand {
     }
     session.progress.clear();
     await this.sumUp();
-    return session.exitCode(this.exitCode);
+    return session.exitCode;
   }
 
   /** Runs a scenario, prints its result, and returns whether the result was the expected one. */
   private async runOne(scenario: Scenario): Promise<boolean> {
-    const { plan, thresholds, expect } = scenario;
+    const { plan, expect } = scenario;
     const { options, experiment, takeStrays } = this.task;
     const { recordStore, tally, progress } = this.session;
-    const hasThresholds = Object.keys(thresholds).length > 0;
     const story = new ScenarioStory(scenario, experiment);
     const run = await runSeed(plan.seed, {
       ...experiment.run,
@@ -89,15 +82,15 @@ class ScenarioCommand {
       repeatsEvery: 1,
       takeStrays,
       observe: story.observe,
-      measures: hasThresholds || options.report !== undefined,
+      measures: true,
       ...(options.search === true ? { searches: true } : {}),
       ...(options.logs === undefined ? {} : { listen: logFiles(options.logs, this.scenarios.length > 1) }),
     });
-    const { report, measurement } = run;
-    const results = compareWithThresholds(thresholds, measurement);
-    const problem = compareWithExpected(scenario, report) ?? describeBroken(results);
-    recordStore.add(recordOf(run, { problem, replay: this.replay, thresholds: results }));
-    tally.add(run, "", problem === null);
+    const { report } = run;
+    const record = recordOf(run, { scenario, replay: this.replay });
+    const { problem } = record;
+    recordStore.add(record);
+    tally.add(run, record);
     progress.clear();
     const seconds = (report.virtualUs / 1_000_000).toFixed(1);
     const told = `${expect.verdict}, as expected, after ${seconds} virtual seconds; hash ${report.hash}`;
@@ -113,8 +106,6 @@ class ScenarioCommand {
   }
 
   private async tellFailure({ expect }: Scenario, { plan, report: { verdict } }: CampaignRun): Promise<void> {
-    const code = exitCodes[verdict.kind];
-    this.exitCode = worse(this.exitCode, code === exitCodes.pass ? exitCodes.unknown : code);
     if (verdict.kind === "pass" || expect.verdict !== "pass") return;
     const { options } = this.task;
     const fileName = `failure-${plan.name.replace(/[^\w-]+/g, "-")}`;
@@ -142,13 +133,17 @@ function printForPeople(lines: readonly string[]): void {
   process.stderr.write(encodeLines(`${lines.join("\n")}\n`, process.stderr.isTTY));
 }
 
-/** Reads a file, or else a built-in scenario, adapted to the simulated state machine. */
-export async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
+/** Whether `source` names a built-in scenario, and not a file. */
+export function isBuiltIn(source: string): boolean {
   // A directory may have the name of a scenario: its report, for example.
   const isFile = existsSync(source) && !statSync(source).isDirectory();
-  const isBuiltIn = !isFile && !isStandardInput(source);
+  return !isFile && !isStandardInput(source);
+}
+
+/** Reads a file, or else a built-in scenario, adapted to the simulated state machine. */
+export async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
   try {
-    const scenarios = isBuiltIn ? builtInScenarios(source) : await readScenarioFile(source);
+    const scenarios = isBuiltIn(source) ? builtInScenarios(source) : await readScenarioFile(source);
     return scenarios.map((scenario) => experiment.scenario(scenario));
   } catch (error) {
     if (error instanceof ScenarioError) throw usageError(`${source}: ${error.message}`);

@@ -20,9 +20,11 @@ import { openRun } from "./open-run.ts";
 import { runCampaign } from "./run-campaign.ts";
 import { runScenarios } from "./run-scenarios.ts";
 import { countsLines, type SimOptions, wholeStackFlavours } from "./sim-options.ts";
+import { removeReport } from "./sim-session.ts";
 
 /** Runs the simulator. Rejects only if the command is invalid, or a file cannot be read or written. */
 export async function runSim(options: SimOptions): Promise<number> {
+  if (options.report !== undefined) removeReport(options.report);
   const { seed, seeds, minutes, scenario, list = false, electionStudy = false, kills } = options;
   const modes = [
     seeds !== undefined,

@@ -2,15 +2,18 @@
  * State that all `sim` modes share: the progress line, the totals, interruption and the final report.
  */
 
-import { accessSync, constants, mkdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import {
+  exitCodes,
+  type FinalVerdict,
   junitText,
   type ReportInput,
   RunRecordStore,
   registryMarks,
   reportJson,
   reportPage,
+  worstVerdict,
 } from "@quorate/sim";
 import { failure } from "../command-error.ts";
 import { writeText } from "../file-arguments.ts";
@@ -60,9 +63,9 @@ export class SimSession {
     return `${this.signal.aborted ? "interrupted: " : ""}${this.tally.summary(this.passedMs)}`;
   }
 
-  /** The exit code of the runs, or the shell's code for an interruption. */
-  exitCode(ofRuns: number): number {
-    return ofRuns === 0 ? this.interruption.exitCode : ofRuns;
+  /** The exit code for the runs so far. */
+  get exitCode(): number {
+    return this.interruption.exitCode(this.tally.verdicts.keys());
   }
 
   /** Writes the report if one was requested, and returns the line that announces it. */
@@ -117,9 +120,11 @@ export class Interruption {
     return this.controller.signal;
   }
 
-  /** 128 plus the signal's number, as in shells; 0 if there was no signal. */
-  get exitCode(): number {
-    return this.received === null ? 0 : 128 + signalNumbers[this.received];
+  /** The exit code for the worst of these verdicts. That of an interruption is 128 plus the signal's number, as in shells. */
+  exitCode(kinds: Iterable<FinalVerdict["kind"]>): number {
+    const { received } = this;
+    const worst = worstVerdict(kinds, received !== null);
+    return worst === "interrupted" && received !== null ? 128 + signalNumbers[received] : exitCodes[worst];
   }
 
   /** Stops listening. */
@@ -141,6 +146,16 @@ const files: readonly (readonly [name: string, write: (input: ReportInput) => st
   ["report.json", reportJson],
   ["junit.xml", junitText],
 ];
+
+/** Removes an earlier report, so that a command which is rejected or killed does not leave it behind as its own. */
+export function removeReport(directory: string): void {
+  try {
+    for (const path of files.map(([name]) => join(directory, name)))
+      if (existsSync(path) && statSync(path).isFile()) rmSync(path);
+  } catch (error) {
+    throw reportFailure(directory, error);
+  }
+}
 
 /** `--report DIR`: makes sure that reports can be written there, before hours are spent on them. */
 export function prepareReport(directory: string): void {

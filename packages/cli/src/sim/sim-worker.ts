@@ -74,8 +74,7 @@ async function take(message: ToWorker): Promise<void> {
 /** Drops the timeline of a run that no report will draw. */
 function withoutTimeline(run: CampaignRun): CampaignRun {
   if (run.measurement === null) return run;
-  const problem = run.report.verdict.kind === "pass" ? null : run.report.verdict.kind;
-  recordStore.add(recordOf(run, { problem, replay: "" }));
+  recordStore.add(recordOf(run, { replay: "" }));
   return { ...run, measurement: recordStore.records.at(-1)?.measurement ?? null };
 }
 

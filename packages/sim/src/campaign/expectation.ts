@@ -4,18 +4,21 @@
 
 import { describeVerdict } from "../invariants/verdict.ts";
 import type { Plan } from "../plan/plan.ts";
-import type { Scenario } from "../scenario/scenario.ts";
+import type { Expectation, Scenario } from "../scenario/scenario.ts";
 import type { RunReport } from "./simulation.ts";
+
+/** Whether a seed drew the plan, as for a failure file. Nobody chose its faults to show anything. */
+export function isDrawn({ name }: Plan): boolean {
+  return /^seed \d+(,|$)/.test(name);
+}
 
 /**
  * Describes the faults of a finished run that hit nothing; null if there are none. A plan that a seed drew, such as that of a
  * failure file, is exempt: its faults are aimed at random.
  */
-export function describeMissedFaults(
-  { name, faults, safetyMs }: Plan,
-  injected: readonly string[],
-): string | null {
-  if (/^seed \d+(,|$)/.test(name)) return null;
+export function describeMissedFaults(plan: Plan, injected: readonly string[]): string | null {
+  if (isDrawn(plan)) return null;
+  const { faults, safetyMs } = plan;
   const texts = faults
     // An empty list of links asks for no fault.
     .filter(
@@ -35,7 +38,7 @@ export function describeMissedFaults(
   return texts.length === 0 ? null : texts.join("; ");
 }
 
-/** Describes how a run differs from what its scenario expects; null if it does not. */
+/** Describes every way in which a run differs from what its scenario expects; null if it does not. */
 export function compareWithExpected(
   { plan, expect }: Scenario,
   { verdict, coverage, figures, injected }: RunReport,
@@ -49,14 +52,20 @@ export function compareWithExpected(
   }
   // A run that stopped early did not reach its later faults.
   const missed = verdict.kind === "pass" ? describeMissedFaults(plan, injected) : null;
-  if (missed !== null) return missed;
   const missing = expect.happened.filter((mark) => (coverage.get(mark) ?? 0) === 0);
-  if (missing.length > 0) return `never happened: ${missing.join(", ")}`;
   const unwanted = (expect.never ?? []).filter((mark) => (coverage.get(mark) ?? 0) > 0);
-  if (unwanted.length > 0) return `happened, but must not: ${unwanted.join(", ")}`;
-  if (expect.unansweredMs === null) return null;
-  const { atLeast, atMost } = expect.unansweredMs;
-  const longestMs = figures.unansweredMs;
+  const problems = [
+    missed,
+    missing.length === 0 ? null : `never happened: ${missing.join(", ")}`,
+    unwanted.length === 0 ? null : `happened, but must not: ${unwanted.join(", ")}`,
+    describeSilence(expect.unansweredMs, figures.unansweredMs),
+  ].filter((problem) => problem !== null);
+  return problems.length === 0 ? null : problems.join("; ");
+}
+
+function describeSilence(bounds: Expectation["unansweredMs"], longestMs: number | null): string | null {
+  if (bounds === null) return null;
+  const { atLeast, atMost } = bounds;
   return longestMs !== null && longestMs >= atLeast && longestMs <= atMost
     ? null
     : `the longest time without a response to a command is ${longestMs ?? "everything"} ms; expected: ${atLeast} to ${atMost} ms`;

@@ -1,18 +1,8 @@
 /**
- * The verdict of a run.
+ * What the invariant checks of a run found. `campaign/final-verdict.ts` adds everything else that can fail a run.
  */
 
-/** Exit codes of the command: what the worst verdict of a campaign was. */
-export const exitCodes = {
-  pass: 0,
-  crash: 2,
-  liveness: 3,
-  violation: 4,
-  nondeterminism: 5,
-  unknown: 6,
-} as const;
-
-/** The result of a run: a pass, or the first failure that was found. */
+/** The result of a run's checks: a pass, or the first failure that was found. */
 export type Verdict =
   | { readonly kind: "pass" }
   /** An invariant does not hold. */

@@ -21,7 +21,7 @@ import {
   type SummaryMeasured,
   summarize,
 } from "./report-summary.ts";
-import type { ReportInput, RunRecord } from "./run-record.ts";
+import { type ReportInput, type RunRecord, verdictOf } from "./run-record.ts";
 import { timelinePicture } from "./timeline-picture.ts";
 import { Markup, markup, pageStyle } from "./web-page.ts";
 
@@ -31,9 +31,10 @@ export function reportPage(input: ReportInput): string {
   const { isLive = false } = input;
   const runs = runSections(input.records, isLive);
   const recovery = recoverySection(summary, input.records);
-  const body = markup`<header><h1>${input.title}</h1>${badge(summary, input.isInterrupted)}</header>
+  const body = markup`<header><h1>${input.title}</h1>${badge(summary, input)}</header>
 ${about(input)}
 ${tiles(summary, input)}
+${allowedOutagesNote(input.records)}
 ${failuresSection(input.records, input.titles)}
 ${checksSection(summary)}
 ${thresholdsSection(input.records)}
@@ -56,12 +57,26 @@ ${body}
 `.text;
 }
 
-function badge({ runs, failed }: ReportSummary, isInterrupted: boolean): Markup {
-  const rest = isInterrupted ? ", interrupted" : "";
-  if (failed > 0)
-    return markup`<span class="badge bad">${countText(failed)} of ${countText(runs)} failed${rest}</span>`;
-  const text = runs === 1 ? "passed" : `all ${countText(runs)} passed`;
-  return markup`<span class="badge ${runs === 0 ? "bad" : "good"}">${runs === 0 ? "nothing was run" : text}${rest}</span>`;
+function badge({ runs, failed, verdicts }: ReportSummary, input: ReportInput): Markup {
+  const verdict = verdictOf(input);
+  const bad = (text: string): Markup => markup`<span class="badge bad">${text}</span>`;
+  const share = (count: number): string => `${countText(count)} of ${countText(runs)}`;
+  if (verdict === "aborted" || verdict === "interrupted") return bad(verdict);
+  if (verdict !== "pass")
+    return bad(`${share(failed - verdicts.interrupted)} failed${input.isInterrupted ? ", interrupted" : ""}`);
+  if (runs === 0) return bad("nothing was run");
+  return markup`<span class="badge good">${runs === 1 ? "passed" : `all ${countText(runs)} passed`}</span>`;
+}
+
+/** Explains a pass next to "not recovered"; null if there is none. */
+function allowedOutagesNote(records: readonly RunRecord[]): Markup | null {
+  const { length } = records.filter(
+    ({ problem, measurement }) =>
+      problem === null && measurement?.outages.some(({ recoveredAtMs }) => recoveredAtMs === null),
+  );
+  return length === 0
+    ? null
+    : markup`<p class="note">${counted(length, "run")} passed although the cluster had not recovered when the clients stopped. That is allowed if the faults are random, if the scenario expects the outage, or if no write failed.</p>`;
 }
 
 function about({ command, commit, startedAt, wallMs, jobs, isLive }: ReportInput): Markup {
@@ -79,12 +94,14 @@ function tile(value: string, name: string, isBad = false): Markup {
 }
 
 function tiles(
-  { runs, failed, virtualMs, measured }: ReportSummary,
+  { runs, failed, verdicts, virtualMs, measured }: ReportSummary,
   { wallMs, isLive }: ReportInput,
 ): Markup {
+  const unfinished = verdicts.aborted + verdicts.interrupted;
   const all = [
     tile(countText(runs), runs === 1 ? "run" : "runs"),
-    tile(countText(failed), "failed", failed > 0),
+    tile(countText(failed - unfinished), "failed", failed > unfinished),
+    ...(unfinished === 0 ? [] : [tile(countText(unfinished), "not finished", true)]),
     tile(timeText(virtualMs), isLive === true ? "real time" : "virtual time"),
   ];
   if (isLive !== true)
@@ -163,10 +180,10 @@ function runSections(records: readonly RunRecord[], isLive: boolean): Markup {
 }
 
 function runSection(record: RunRecord, isOnly: boolean, isLive: boolean): Markup | null {
-  const { measurement, name, problem, replay, verdict, members, figures, hash } = record;
+  const { measurement, name, problem, replay, finding, members, figures, hash } = record;
   if (measurement === null || measurement.timeline === null) return null;
   const { outages, timeline } = measurement;
-  const failedAtMs = "atUs" in verdict ? verdict.atUs / 1000 : null;
+  const failedAtMs = finding !== null && "atUs" in finding ? finding.atUs / 1000 : null;
   const why = problem !== null ? "failed" : isLive ? "passed" : "the slowest recovery";
   const heading = isOnly ? "Timeline" : `${name}: ${why}`;
   const seen = isLive

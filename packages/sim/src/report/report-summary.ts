@@ -2,7 +2,7 @@
  * Summary statistics of many runs.
  */
 
-import type { Verdict } from "../invariants/verdict.ts";
+import type { FinalVerdict } from "../campaign/final-verdict.ts";
 import {
   type MessagesMeasured,
   type Outage,
@@ -21,9 +21,9 @@ export type GroupCount = { readonly name: string; readonly runs: number; readonl
 /** What is measured is null if nothing was. */
 export type ReportSummary = {
   readonly runs: number;
-  /** Runs with a problem. */
+  /** Runs that did not pass, including unfinished ones. */
   readonly failed: number;
-  readonly verdicts: Readonly<Record<Verdict["kind"], number>>;
+  readonly verdicts: Readonly<Record<FinalVerdict["kind"], number>>;
   /** Violations, and lacks of progress, by invariant. */
   readonly invariants: readonly GroupCount[];
   readonly contracts: readonly GroupCount[];
@@ -58,7 +58,10 @@ export type SummaryMeasured = {
 
 /** Sums up. */
 export function summarize(records: readonly RunRecord[], coverage: CoverageCounts): ReportSummary {
-  const verdicts = { pass: 0, violation: 0, liveness: 0, nondeterminism: 0, crash: 0, unknown: 0 };
+  const verdicts = {
+    ...{ pass: 0, violation: 0, liveness: 0, nondeterminism: 0, crash: 0, unknown: 0 },
+    ...{ unmet: 0, aborted: 0, interrupted: 0 },
+  };
   for (const { verdict } of records) verdicts[verdict.kind]++;
   const named = records.filter(({ verdict }) => "invariant" in verdict);
   return {

@@ -3,16 +3,22 @@
  */
 
 import type { CampaignRun } from "../campaign/campaign.ts";
+import {
+  type Decision,
+  decideVerdict,
+  type FinalVerdict,
+  type Unfinished,
+  worstVerdict,
+} from "../campaign/final-verdict.ts";
 import type { RunStatistics } from "../campaign/simulation.ts";
-import type { Verdict } from "../invariants/verdict.ts";
 import { type RunMeasurement, recoveriesMs } from "../measure/measurement.ts";
-import type { ThresholdResult } from "../measure/thresholds.ts";
 import type { CoverageCounts } from "../observe/coverage.ts";
 import { pairNamed } from "../plan/pairs.ts";
-import type { Contract } from "../plan/plan.ts";
+import type { Contract, Plan } from "../plan/plan.ts";
+import type { Scenario } from "../scenario/scenario.ts";
 
 /** A run as it appears in a report. */
-export type RunRecord = {
+export type RunRecord = Decision & {
   /** The plan's name: `seed 7`, `seed 7, late-answers`, or the name of a scenario. */
   readonly name: string;
   readonly seed: number;
@@ -20,15 +26,11 @@ export type RunRecord = {
   readonly contract: Contract;
   /** The plan's flavour; empty if it has none. */
   readonly flavour: string;
-  readonly verdict: Verdict;
-  /** The failure in one line: the verdict, an unmet expectation, or exceeded thresholds. Null if the run passed. */
-  readonly problem: string | null;
   /** The command that replays the run. */
   readonly replay: string;
   readonly hash: number;
   readonly virtualMs: number;
   readonly figures: RunStatistics;
-  readonly thresholds: readonly ThresholdResult[];
   readonly measurement: RunMeasurement | null;
   /** The result of each of the lab's checks. Absent in simulated runs. */
   readonly checks?: readonly {
@@ -38,29 +40,39 @@ export type RunRecord = {
   }[];
 };
 
-/** What a run's record takes from elsewhere. */
-type RecordDetails = Pick<RunRecord, "problem" | "replay"> & Partial<Pick<RunRecord, "thresholds">>;
-
-/** Makes the record of a run. */
+/** Makes the record of a run, with its verdict. `replay`: the command that replays it. */
 export function recordOf(
-  { seed, plan, report, measurement }: CampaignRun,
-  { problem, replay, thresholds = [] }: RecordDetails,
+  run: CampaignRun,
+  { replay, scenario = null }: { readonly replay: string; readonly scenario?: Scenario | null },
 ): RunRecord {
+  const { seed, plan, report, measurement } = run;
   return {
-    name: plan.name,
+    ...aboutPlan(plan),
     seed,
-    members: plan.members,
-    contract: plan.contract,
-    flavour: flavourOf(plan.name),
-    verdict: report.verdict,
-    problem,
+    ...decideVerdict(run, scenario),
     replay,
     hash: report.hash,
     virtualMs: report.virtualUs / 1000,
     figures: report.figures,
-    thresholds,
     measurement,
   };
+}
+
+/** Makes the record of a run that did not finish, or did not start. */
+export function unfinishedRecord(plan: Plan, reason: Unfinished, replay: string): RunRecord {
+  return {
+    ...aboutPlan(plan),
+    ...decideVerdict(reason, null),
+    ...{ replay, hash: 0, virtualMs: 0, measurement: null },
+    figures: {
+      ...{ entries: 0, observations: 0, calls: 0, answered: 0, unknown: 0, faults: 0, committed: 0 },
+      ...{ envelopes: 0, search: "not finished", unansweredMs: null, liveness: "not reached" },
+    },
+  };
+}
+
+function aboutPlan({ name, seed, members, contract }: Plan) {
+  return { name, seed, members, contract, flavour: flavourOf(name) };
 }
 
 /**
@@ -148,3 +160,11 @@ export type ReportInput = {
   /** Titles of invariants by id. */
   readonly titles: ReadonlyMap<string, string>;
 };
+
+/** The verdict of a whole report. */
+export function verdictOf({ records, isInterrupted }: ReportInput): FinalVerdict["kind"] {
+  return worstVerdict(
+    records.map(({ verdict }) => verdict.kind),
+    isInterrupted,
+  );
+}

@@ -7,10 +7,6 @@ import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { ClientError } from "@quorate/client";
 import {
-  compareWithThresholds,
-  describeBroken,
-  describeMissedFaults,
-  describeVerdict,
   type Fault,
   knowsNames,
   memberName,
@@ -18,7 +14,9 @@ import {
   type RunMeasurement,
   RunMeter,
   type RunRecord,
+  type RunReport,
   type RunVerdict,
+  recordOf,
   type Scenario,
   type Seen,
 } from "@quorate/sim";
@@ -27,6 +25,7 @@ import { pause, Workload } from "./clients/workload.ts";
 import { beginFault } from "./faults/live-faults.ts";
 import { checkRunnable } from "./faults/reach.ts";
 import { LabError } from "./lab-error.ts";
+import { MarkCounter } from "./marks.ts";
 import { LiveCluster } from "./members/live-cluster.ts";
 import { type LiveMember, orNull } from "./members/live-member.ts";
 import type { Target } from "./members/target.ts";
@@ -102,6 +101,7 @@ class Trial {
   private readonly streams: RandomStreams;
   private readonly meter: RunMeter;
   private readonly workload: Workload;
+  private readonly marks = new MarkCounter();
   private readonly beganMs = performance.now();
   private readonly injected: string[] = [];
   /** By the keys of `checkTitles`. A check without an entry was not run. */
@@ -161,7 +161,9 @@ class Trial {
   }
 
   private see(node: number, seen: Seen): void {
-    if (!this.isMeasured) this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
+    if (this.isMeasured) return;
+    this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
+    this.marks.take(seen);
   }
 
   /** The fault phase. Every injected fault is healed, also after an error. */
@@ -263,42 +265,31 @@ class Trial {
   }
 
   private record(
-    verdict: RunVerdict,
+    finding: RunVerdict,
     measurement: RunMeasurement,
     search: RunRecord["figures"]["search"],
   ): LiveRun["record"] {
-    const { name, seed, contract, safetyMs } = this.scenario.plan;
-    const thresholds = compareWithThresholds(this.scenario.thresholds, measurement);
-    if (thresholds.length > 0) this.note("thresholds", describeBroken(thresholds) === null);
-    const untried = describeMissedFaults(this.scenario.plan, this.injected);
-    const moments = [...this.workload.acknowledged.map(({ atMs }) => atMs), safetyMs];
-    const unansweredMs = moments.reduce(
-      (most, atMs, place) => Math.max(most, atMs - (moments[place - 1] ?? 0)),
-      0,
+    const { scenario, injected } = this;
+    const plan = { ...scenario.plan, members: this.cluster.machines.size };
+    const moments = [...this.workload.acknowledged.map(({ atMs }) => atMs), plan.safetyMs];
+    const unansweredMs = Math.round(
+      moments.reduce((most, atMs, place) => Math.max(most, atMs - (moments[place - 1] ?? 0)), 0),
     );
-    const allowedMs = this.scenario.expect.unansweredMs?.atMost ?? Number.POSITIVE_INFINITY;
-    const silence =
-      unansweredMs > allowedMs
-        ? `no write was acknowledged for ${Math.round(unansweredMs)} ms; expected: at most ${allowedMs} ms`
-        : null;
     const { writes, reads, answered, unknown } = measurement.requests;
-    return {
-      ...{ name, seed, contract, members: this.cluster.machines.size, flavour: "", hash: 0 },
-      ...{ verdict, thresholds, measurement, virtualMs: this.nowMs },
-      checks: Object.entries(checkTitles).map(([id, title]) => ({
-        id,
-        title,
-        result: this.results.get(id) ?? "not run",
-      })),
-      problem:
-        verdict.kind === "pass"
-          ? (untried ?? describeBroken(thresholds) ?? silence)
-          : describeVerdict(verdict),
+    const report: RunReport = {
+      ...{ verdict: finding, hash: 0, virtualUs: this.nowMs * 1000, injected, coverage: this.marks.counts },
       figures: {
-        ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.injected.length },
+        ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: injected.length },
         ...{ committed: measurement.timeline?.committed ?? 0, entries: 0, observations: 0, envelopes: 0 },
         liveness: "asked",
       },
     };
+    const record = recordOf({ seed: plan.seed, plan, report, measurement }, { scenario, replay: "" });
+    if (record.thresholds.length > 0)
+      this.note("thresholds", !record.thresholds.some(({ isBroken }) => isBroken));
+    const checks = Object.entries(checkTitles).map(
+      ([id, title]) => ({ id, title, result: this.results.get(id) ?? "not run" }) as const,
+    );
+    return { ...record, checks };
   }
 }

@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import { freemem } from "node:os";
 import type { Fault, Scenario } from "@quorate/sim";
 import { LabError } from "../lab-error.ts";
+import { splitCheckable } from "../marks.ts";
 import type { Target } from "../members/target.ts";
 import { findFaketime } from "../members/wall-clock.ts";
 
@@ -39,10 +40,19 @@ const needs: Readonly<
 };
 
 /** @throws LabError if the target does not support a part of the scenario */
-export function checkRunnable({ plan, expect, thresholds }: Scenario, target: Target): void {
+export function checkRunnable(scenario: Scenario, target: Target): void {
+  const { plan, expect, thresholds } = scenario;
   if (plan.workload.kind !== "kv" || plan.contract !== "safe" || expect.verdict !== "pass")
     throw new LabError(
       `${plan.name}: the lab runs only key-value scenarios that have the contract "safe" and are expected to pass; run this one with quorate sim`,
+    );
+  const unchecked = [
+    ...(expect.invariant === null ? [] : [`expect.invariant: ${expect.invariant}`]),
+    ...splitCheckable(scenario).unchecked,
+  ];
+  if (unchecked.length > 0)
+    throw new LabError(
+      `${plan.name}: the lab cannot check ${unchecked.join(" and ")}; remove that, or use quorate sim`,
     );
   if (thresholds.candidaciesInTerm !== undefined)
     throw new LabError(
