@@ -108,7 +108,7 @@ test("a scenario may have 1 MiB as JSON, 256 KiB as YAML, and 256 levels", async
 
 test("the combinations of a scenario's parameters are bounded together", () => {
   const expand = (parameters: object): readonly unknown[] =>
-    expandParameters({ name: "a", parameters, description: "x".repeat(500_000) });
+    expandParameters({ name: "a", parameters, seed: "$p", description: "x".repeat(500_000) });
   assert.equal(expand({ p: { from: 1, to: 268 } }).length, 268);
   assert.throws(() => expand({ p: { from: 1, to: 269 } }), /fewer combinations/);
   const many = Object.fromEntries(Array.from({ length: 101 }, (_, at) => [`p${at}`, [1]]));

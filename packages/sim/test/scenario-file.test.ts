@@ -128,6 +128,7 @@ test("scenario parameters expand to one plan per combination", () => {
 test("a link subset parameter can be filtered by remaining connectivity, or sampled", () => {
   const document = (links: unknown): unknown => ({
     name: "cut",
+    members: 5,
     parameters: { links },
     faults: [{ kind: "x-link-cut", atMs: 5, links: "$links" }],
   });
@@ -137,7 +138,8 @@ test("a link subset parameter can be filtered by remaining connectivity, or samp
       return fault?.kind === "x-link-cut" ? fault.links.join(" ") : assert.fail();
     });
   assert.deepEqual(cuts({ linksOf: 2 }), ["", "a>b", "b>a", "a>b b>a"]);
-  assert.deepEqual(cuts({ linksOf: 2, leaving: "majority" }), [""]);
+  assert.deepEqual(cuts({ linksOf: 2, leaving: "nothing" }), ["a>b", "b>a", "a>b b>a"]);
+  assert.throws(() => cuts({ linksOf: 2, leaving: "majority" }), /links is \[\]: the fault changes nothing/);
   const drawn = cuts({ linksOf: 5, leaving: "hub", count: 20, seed: 7 });
   assert.equal(new Set(drawn).size, 20);
   assert.deepEqual(cuts({ linksOf: 5, leaving: "hub", count: 20, seed: 7 }), drawn);

@@ -16,6 +16,7 @@ import { caseOf, ownMembersPlan } from "./own-members/plan.ts";
 import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { describeOverlaps } from "./run/overlaps.ts";
 import { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
+import { rejectUncheckable } from "./uncheckable.ts";
 
 /** Of this many consecutive seeds, one is a whole-stack run. */
 const stackEverySeeds = 2;
@@ -58,10 +59,9 @@ export function withWholeStack(core: Experiment, trace: Trace | null = null): Ex
 }
 
 function checked(scenario: Scenario): Scenario {
-  const { plan, thresholds } = scenario;
+  const { plan } = scenario;
   rejectClusterHost(plan);
-  if (Object.keys(thresholds).length > 0)
-    throw new ScenarioError("thresholds", thresholds, "whole-stack runs are not measured; leave it out");
+  rejectUncheckable(scenario);
   try {
     if (caseOf(plan) === null) workloadsOf(plan);
   } catch (error) {

@@ -155,6 +155,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   return {
     format: 1,
     name: `seed ${seed}, stack`,
+    generated: true,
     seed,
     members: members ?? drawnMembers,
     topology: "mesh",
@@ -226,11 +227,19 @@ export function featuresOf({ workload: { parameters } }: Plan): Features {
   return { auth: modeOf(parameters["authMode"]), encryption: modeOf(parameters["encryptionMode"]) };
 }
 
-/** The workloads that a plan names. @throws RangeError for an unknown one */
+/** The workloads that a plan names. @throws RangeError for an unknown name or value */
 export function workloadsOf({ workload: { parameters } }: Plan): readonly Workload[] {
   const known = ["authMode", "encryptionMode", "combined", ...allWorkloads.map(({ name }) => name)];
   const unknown = Object.keys(parameters).find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new RangeError(`workload.parameters has the unknown name ${unknown}; use ${known.join(", ")}`);
+  for (const [name, value] of Object.entries(parameters)) {
+    const allowed: readonly unknown[] =
+      name === "authMode" || name === "encryptionMode" ? featureModes : [true, false];
+    if (!allowed.includes(value))
+      throw new RangeError(
+        `workload.parameters.${name} is ${JSON.stringify(value)}: write one of ${allowed.join(", ")}`,
+      );
+  }
   return allWorkloads.filter(({ name }) => parameters[name] === true);
 }

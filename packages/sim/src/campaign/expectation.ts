@@ -3,37 +3,43 @@
  */
 
 import { describeVerdict } from "../invariants/verdict.ts";
-import type { Plan } from "../plan/plan.ts";
+import type { Fault, Plan } from "../plan/plan.ts";
 import type { Expectation, Scenario } from "../scenario/scenario.ts";
 import type { RunReport } from "./simulation.ts";
 
-/** Whether a seed drew the plan, as for a failure file. Nobody chose its faults to show anything. */
-export function isDrawn({ name }: Plan): boolean {
-  return /^seed \d+(,|$)/.test(name);
+/** Whether the plan was generated, as for a failure file. Nobody chose its faults to show anything. */
+export function isDrawn({ generated }: Plan): boolean {
+  return generated === true;
 }
 
+/** Why a fault that found its target can still change nothing, if not because the target was down. */
+const idleReasons: Readonly<Partial<Record<Fault["kind"], string>>> = {
+  "io-fault": "no disk operation failed",
+  "x-aimed-power-loss": "its moment never came",
+  "x-snapshot-cut": "no snapshot was sent",
+  "x-slow-snapshots": "no snapshot was sent",
+};
+
 /**
- * Describes the faults of a finished run that hit nothing; null if there are none. A plan that a seed drew, such as that of a
+ * Describes the faults of a finished run that changed nothing; null if there are none. A plan that a seed drew, such as that of a
  * failure file, is exempt: its faults are aimed at random.
  */
 export function describeMissedFaults(plan: Plan, injected: readonly string[]): string | null {
   if (isDrawn(plan)) return null;
   const { faults, safetyMs } = plan;
   const texts = faults
-    // An empty list of links asks for no fault.
-    .filter(
-      (fault) => !injected.includes(fault.id) && (fault.kind !== "x-link-cut" || fault.links.length > 0),
-    )
+    .filter(({ id }) => !injected.includes(id))
     .map(({ id, kind, atMs, when, selector }) => {
       const fault = `fault ${id} (${kind}) was not injected`;
       if (atMs >= safetyMs) return `${fault}: it starts after the faults end; raise safetyMs above ${atMs}`;
+      const idle = `or ${idleReasons[kind] ?? "its target was down"}`;
       if (when !== undefined)
-        return `${fault}: it found no target that was ${when}; change "when", or raise safetyMs`;
+        return `${fault}: it found no target that was ${when}, ${idle}; change "when", or raise safetyMs`;
       const target =
         selector.mode === "x-role"
           ? selector.value
           : `target${selector.mode === "x-names" ? ` for some of the names ${selector.value.join(", ")}` : ""}`;
-      return `${fault}: it found no ${target} at ${atMs} ms; change its atMs or its selector`;
+      return `${fault}: it found no ${target} at ${atMs} ms, ${idle}; change its times or its target`;
     });
   return texts.length === 0 ? null : texts.join("; ");
 }

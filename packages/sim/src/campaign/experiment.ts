@@ -18,6 +18,7 @@ import {
 import { ModuleShapeError } from "../plugin/module-shape.ts";
 import { faultsOf, type SimulationPlugin, withPlugins } from "../plugin/plugin.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "../plugin/simulated-machine.ts";
+import { checkRunnerNames } from "../scenario/runner-names.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import type { RunOptions } from "./simulation.ts";
 
@@ -46,7 +47,7 @@ export type Experiment = {
   readonly titles: ReadonlyMap<string, string>;
   /** The swarm's plan of a seed. */
   readonly plan: (seed: number, options?: SwarmOptions) => Plan;
-  /** A scenario, made fit. @throws ScenarioError if it is about another subject */
+  /** A scenario, made fit. @throws ScenarioError if it is about another subject, or has a name that this experiment does not know */
   readonly scenario: (scenario: Scenario) => Scenario;
 };
 
@@ -56,6 +57,7 @@ export function makeExperiment({ machine, workload, plugins = [] }: ExperimentOp
   const ofPlugins = plugins.flatMap(({ checks = [] }) => checks);
   const checkers = [...(machine === undefined ? allCheckers : machineCheckers), ...ofPlugins];
   const makeSubject = machine === undefined ? {} : subjectOf(machine, workload ?? machine.workload);
+  const titles = titlesOf(checkers);
   return {
     machineName: machine?.name ?? null,
     run: {
@@ -70,7 +72,7 @@ export function makeExperiment({ machine, workload, plugins = [] }: ExperimentOp
     },
     expectedMarks: expectedMarks.filter((mark) => machine === undefined || !mark.startsWith("store ")),
     pairs: pairsOf(machine === undefined),
-    titles: titlesOf(checkers),
+    titles,
     plan: (seed, options) => {
       const plan = swarmPlan(seed, {
         drawsRegistry: machine === undefined && plugins.length === 0,
@@ -78,7 +80,11 @@ export function makeExperiment({ machine, workload, plugins = [] }: ExperimentOp
       });
       return withPlugins(machine === undefined ? plan : planOfMachine(plan), plugins);
     },
-    scenario: machine === undefined ? scenarioOfStore : scenarioOfMachine,
+    scenario: (scenario) => {
+      const adapted = machine === undefined ? scenarioOfStore(scenario) : scenarioOfMachine(scenario);
+      checkRunnerNames({ ...scenario, plan: adapted.plan }, [...titles.keys()], plugins);
+      return adapted;
+    },
   };
 }
 

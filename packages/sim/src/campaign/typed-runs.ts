@@ -7,6 +7,7 @@ import { machineCheckers } from "../invariants/all-checkers.ts";
 import type { Plan } from "../plan/plan.ts";
 import { makeMachineSubject } from "../plugin/machine-subject.ts";
 import { defineMachineWorkload, simulateTyped } from "../plugin/typed-machine.ts";
+import { checkRunnerNames } from "../scenario/runner-names.ts";
 import type { CampaignOptions } from "./campaign.ts";
 import { type Experiment, makeExperiment } from "./experiment.ts";
 import { Simulation } from "./simulation.ts";
@@ -73,7 +74,11 @@ export function withTypedRuns(store: Experiment): Experiment {
     ...store,
     run,
     titles: new Map([...typed.titles, ...store.titles]),
-    scenario: (scenario) => (scenario.plan.workload.kind === kind ? scenario : store.scenario(scenario)),
+    scenario: (scenario) => {
+      if (scenario.plan.workload.kind !== kind) return store.scenario(scenario);
+      checkRunnerNames(scenario, [...typed.titles.keys()], []);
+      return scenario;
+    },
     plan(seed, options = {}): Plan {
       const isDrawn = options.flavour === undefined && options.hasFaults !== false;
       if (!isDrawn || (seed + 1) % typedEverySeeds !== 0) return store.plan(seed, options);

@@ -9,6 +9,7 @@ import { Priority } from "@quorate/testkit/virtual-time";
 import type { Fault, Selector } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+import { watchMachineFault } from "./fault-effect.ts";
 import { beginMachineFault } from "./machine-faults.ts";
 import { beginMembershipFault } from "./membership-faults.ts";
 import { beginNetworkFault, type Injection, type Undo } from "./network-faults.ts";
@@ -29,11 +30,10 @@ export type CustomFaults = Readonly<Record<string, CustomFault>>;
 const momentsUs = [0, 0, 0, 0, 300, 2000, 20_000] as const;
 
 export class FaultDriver {
-  /** The IDs of the faults that hit a target. */
-  readonly injected: string[] = [];
   private readonly world: World;
   private readonly custom: CustomFaults;
-  private readonly active = new Map<string, Undo>();
+  private readonly active = new Map<string, Injection>();
+  private readonly effective = new Set<string>();
   private isOver = false;
 
   /** @throws RangeError for a plan with a fault that nobody registered */
@@ -41,6 +41,11 @@ export class FaultDriver {
     this.world = world;
     this.custom = custom;
     for (const fault of world.plan.faults) this.check(fault);
+  }
+
+  /** The IDs of the faults that hit a target, without those that have ended and changed nothing. */
+  get injected(): readonly string[] {
+    return [...this.effective];
   }
 
   /** Schedules all faults, `offsetMs` later than the plan says. */
@@ -111,20 +116,22 @@ export class FaultDriver {
     const { id, kind, durationMs } = fault;
     witness.see(0, { kind: "fault", id, what: kind, on: true });
     const random = streams.stream(`fault ${id}`);
-    const { undo, whom } = this.beginFault(fault, random);
-    this.active.set(id, undo);
+    const injection = this.beginFault(fault, random);
+    const { whom } = injection;
+    this.active.set(id, injection);
     if (whom !== null) {
-      if (knowsNames(fault, this.world)) this.injected.push(id);
+      if (knowsNames(fault, this.world)) this.effective.add(id);
       witness.annotate({ kind: "fault-hit", id, what: kind, whom });
     }
     if (durationMs !== null) time.after(durationMs * 1000, Priority.fault, () => this.undo(id));
   }
 
   private undo(id: string): void {
-    const undo = this.active.get(id);
-    if (undo === undefined) return;
+    const injection = this.active.get(id);
+    if (injection === undefined) return;
     this.active.delete(id);
-    undo();
+    if (injection.hadEffect?.() === false) this.effective.delete(id);
+    injection.undo();
     this.world.witness.see(0, { kind: "fault", id, what: "", on: false });
   }
 
@@ -147,11 +154,13 @@ export class FaultDriver {
     const needsProcess = fault.kind === "x-event-loop-pause" || fault.kind === "x-isolate";
     const begun = machines.map((machine) => ({
       machine,
+      hadEffect: watchMachineFault(fault, machine, world),
       undo: beginMachineFault(fault, machine, world, random),
     }));
     const hit = begun.filter(({ machine, undo }) => undo !== null && (machine.isUp || !needsProcess));
     return {
       whom: describeMembers(hit.map(({ machine }) => machine)),
+      hadEffect: () => hit.some(({ hadEffect }) => hadEffect()),
       undo: () => {
         for (const { undo } of begun) undo?.();
       },

@@ -6,13 +6,19 @@ import { type LinkFault, noLinkFault } from "@quorate/testkit/machine";
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Fault, LinkSelection, Selector } from "../plan/plan.ts";
 import type { World } from "../world/world.ts";
+import { type HadEffect, watchLinks, watchSnapshots } from "./fault-effect.ts";
 import { candidates, type Fleet, partitionPairs, type Selectable, select } from "./selection.ts";
 
 /** Takes a fault back. */
 export type Undo = () => void;
 
 /** A fault that has begun. `whom` names the members or links that it hit; null: it found no target. */
-export type Injection = { readonly undo: Undo; readonly whom: string | null };
+export type Injection = {
+  readonly undo: Undo;
+  readonly whom: string | null;
+  /** Default: hitting the target is the effect. */
+  readonly hadEffect?: HadEffect;
+};
 
 type Pair<Machine> = readonly [from: Machine, to: Machine];
 
@@ -25,6 +31,7 @@ export function beginNetworkFault(fault: Fault, world: World, random: RandomStre
     case "x-snapshot-cut":
       world.network.snapshotCutAtBytes = fault.atBytes;
       return {
+        hadEffect: watchSnapshots(world),
         whom: "all snapshots",
         undo: () => {
           world.network.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
@@ -34,6 +41,7 @@ export function beginNetworkFault(fault: Fault, world: World, random: RandomStre
       const byUs = fault.byMs * 1000;
       world.network.snapshotDelayUs += byUs;
       return {
+        hadEffect: watchSnapshots(world),
         whom: "all snapshots",
         undo: () => {
           world.network.snapshotDelayUs -= byUs;
@@ -44,7 +52,11 @@ export function beginNetworkFault(fault: Fault, world: World, random: RandomStre
       const ways = faultyLinks(fault, world, random);
       return ways === null
         ? null
-        : { undo: cut(ways.pairs, world, ways.wayFault), whom: describeLinks(ways.pairs, world) };
+        : {
+            undo: cut(ways.pairs, world, ways.wayFault),
+            whom: describeLinks(ways.pairs, world),
+            hadEffect: watchLinks(ways.pairs, world),
+          };
     }
   }
 }

@@ -55,8 +55,10 @@ export function select<Machine extends Selectable>(
   }
 }
 
-/** Whether every name in a fault's selectors is that of a machine. Otherwise the fault was not injected as it was meant. */
+/** Whether every name in a fault's selectors and links is that of a machine. Otherwise the fault was not injected as it was meant. */
 export function knowsNames(fault: Fault, { machines }: Fleet<unknown>): boolean {
+  if (fault.kind === "x-link-cut")
+    return fault.links.flatMap((link) => link.split(">")).every((name) => machines.has(name));
   return [fault.selector, "target" in fault ? fault.target : undefined].every(
     (selector) => selector?.mode !== "x-names" || selector.value.every((name) => machines.has(name)),
   );

@@ -50,7 +50,7 @@ export type FaultKind =
       /** The other side of the partition; default: all other members. */
       readonly target?: Selector;
     }
-  /** Blocks single directions by member name: `a>b` drops everything from a to b. The selector is ignored. */
+  /** Blocks single directions by member name: `a>b` drops everything from a to b. It has no use for a selector. */
   | { readonly kind: "x-link-cut"; readonly links: readonly string[] }
   | { readonly kind: "x-clog"; readonly target?: Selector }
   /** Snapshot transfers abort after this many bytes. It affects all members, whatever the selector. */
@@ -141,6 +141,8 @@ export type Beyond = "clock" | "disk";
 export type Plan = {
   readonly format: 1;
   readonly name: string;
+  /** True for a plan that was drawn from a seed or shrunk. Only such a plan may have faults that change nothing. */
+  readonly generated?: boolean;
   readonly seed: number;
   readonly members: number;
   readonly topology: Topology;

@@ -181,6 +181,7 @@ function plainPlan(seed: number, random: RandomStream, options: SwarmOptions): P
   return {
     format: 1,
     name: `seed ${seed}`,
+    generated: true,
     seed,
     members,
     topology: random.pick(["mesh", "mesh", "mesh", "ring", "star-of-stars"] satisfies Topology[]),

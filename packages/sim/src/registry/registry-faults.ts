@@ -32,6 +32,18 @@ const lateUs = 2_000_000;
 
 /** The faults of registry runs; `stage` returns what the run has by the time they begin. */
 export function registryFaults(stage: () => RegistryStage): CustomFaults {
+  return { ...instanceFaults(stage), ...memberFaults };
+}
+
+/** The names of the faults whose parameters are {@link Victims}, and of those that have none. */
+export function registryFaultNames(): Readonly<Record<"ofInstances" | "ofMembers", readonly string[]>> {
+  const noStage = (): never => {
+    throw new RangeError("these faults belong to no run");
+  };
+  return { ofInstances: Object.keys(instanceFaults(noStage)), ofMembers: Object.keys(memberFaults) };
+}
+
+function instanceFaults(stage: () => RegistryStage): CustomFaults {
   const onEach =
     (
       begin: (process: InstanceProcess, machines: readonly Machine[], random: RandomStream) => Undo,
@@ -152,21 +164,24 @@ export function registryFaults(stage: () => RegistryStage): CustomFaults {
         return registryApi.node.release(namespace, service);
       }),
     ),
-    /** The machines' journals are lost, with the processes that wrote them. */
-    "journal-lost": ({ machines }) => {
-      for (const machine of machines) {
-        machine.hold();
-        machine.losePower(0);
-        eraseJournal(machine);
-      }
-      return () => {
-        for (const machine of machines) machine.release();
-      };
-    },
-    "crash-after-acknowledgement": ({ world, random }) => crashAfterAcknowledgement(world, random),
-    "corrupt-alarm": ({ world, random }) => raiseAlarm(world, random),
   };
 }
+
+const memberFaults: CustomFaults = {
+  /** The machines' journals are lost, with the processes that wrote them. */
+  "journal-lost": ({ machines }) => {
+    for (const machine of machines) {
+      machine.hold();
+      machine.losePower(0);
+      eraseJournal(machine);
+    }
+    return () => {
+      for (const machine of machines) machine.release();
+    };
+  },
+  "crash-after-acknowledgement": ({ world, random }) => crashAfterAcknowledgement(world, random),
+  "corrupt-alarm": ({ world, random }) => raiseAlarm(world, random),
+};
 
 function whenAwake({ host }: InstanceProcess, run: () => Promise<void>): void {
   host.gate.enter("timers", () => void run());

@@ -2,12 +2,15 @@
  * The schemas of faults and selectors in scenario files.
  */
 
+import type { DiskOperation } from "@quorate/storage";
 import * as v from "valibot";
 import { memberStates } from "../plan/pairs.ts";
 import type { Fault, FaultKind, Selector } from "../plan/plan.ts";
 import {
+  allOf,
   anyObject,
   choice,
+  flag,
   list,
   object,
   parse,
@@ -58,6 +61,24 @@ const direction = choice(["to", "from", "both"]);
 const target = v.exactOptional(selector("all"));
 const links = { direction: v.exactOptional(direction), target };
 const link = v.pipe(text, v.regex(/^(\w+)>(?!\1$)\w+$/, "write a direction between two members: a>b"));
+const diskMethod = choice(
+  allOf<DiskOperation["kind"]>()([
+    "write",
+    "datasync",
+    "sync-directory",
+    "read",
+    "open",
+    "close",
+    "lock",
+    "list",
+    "size",
+    "rename",
+    "remove",
+    "truncate",
+    "preallocate",
+    "create-directory",
+  ]),
+);
 
 const kinds: Variants<FaultKind, "kind"> = {
   "network-delay": { latencyMs: time, jitterMs: v.nullish(time, 0), ...links },
@@ -71,7 +92,7 @@ const kinds: Variants<FaultKind, "kind"> = {
   "x-snapshot-cut": { atBytes: whole(0, bytesMax) },
   "x-slow-snapshots": { byMs: time },
   "pod-kill": {
-    losesPower: v.nullish(v.boolean("write true or false"), false),
+    losesPower: v.nullish(flag, false),
     keepsUnsyncedPercent: v.nullish(percent, 0),
   },
   "x-aimed-power-loss": {
@@ -88,7 +109,7 @@ const kinds: Variants<FaultKind, "kind"> = {
   "stress-cpu": { workers: whole(1, 64) },
   "stress-memory": { mebibytes: whole(1, 1_048_576) },
   "io-latency": { delayMs: time, percent: v.nullish(percent, 100) },
-  "io-fault": { errno: choice(["EIO", "ENOSPC"]), methods: list(text) },
+  "io-fault": { errno: choice(["EIO", "ENOSPC"]), methods: list(diskMethod) },
   "x-io-stall": {},
   "x-torn-write": {},
   "x-lost-write": {},
@@ -105,7 +126,9 @@ const kinds: Variants<FaultKind, "kind"> = {
   "x-client-delay": { latencyMs: time },
   "x-custom": { name: text, parameters: v.nullish(v.unknown(), null) },
 };
-const kind = choice(Object.keys(kinds) as FaultKind["kind"][]);
+
+export const faultKinds = Object.keys(kinds) as readonly FaultKind["kind"][];
+const kind = choice(faultKinds);
 
 /** Reads an item of `faults`. Its default ID is its position, such as `f1`. @throws ScenarioError */
 export function readFault(value: unknown, position: number): Fault {
@@ -121,7 +144,8 @@ export function readFault(value: unknown, position: number): Fault {
     ...kinds[parse(kind, fields["kind"], `${path}.kind`)],
   });
   const fault = parse(schema, fields, path) as Fault;
-  if (fault.selector.mode !== "x-met" || fault.when !== undefined) return fault;
+  const waiting = (["selector", "target"] as const).find((field) => peek(fields[field], "mode") === "x-met");
+  if (waiting === undefined || fault.when !== undefined) return fault;
   const remedy = 'set "when" to the state that the fault waits for, or use another selector';
-  throw new ScenarioError(`${path}.selector`, fields["selector"], remedy);
+  throw new ScenarioError(`${path}.${waiting}`, fields[waiting], remedy);
 }

@@ -2,6 +2,7 @@
  * The building blocks of the scenario schemas. Each schema's message is a remedy, and {@link parse} adds the path and the value.
  */
 
+import { nearest } from "@quorate/foundation";
 import * as v from "valibot";
 
 /** An invalid value in a scenario. */
@@ -45,6 +46,24 @@ export function parse<Output>(schema: Schema<Output>, value: unknown, path = "")
 export const timeMaxMs = 86_400_000;
 
 export const text = v.string("write a string");
+export const flag = v.boolean("write true or false");
+export const amount = v.message(
+  v.pipe(v.number(), v.finite(), v.minValue(0)),
+  "write a number of at least 0",
+);
+
+/** Adds to a remedy the known name that is nearest to the given one, if any is near. */
+export function suggest(remedy: string, given: unknown, known: readonly string[]): string {
+  const meant = typeof given === "string" ? nearest(given, known) : null;
+  return meant === null ? remedy : `${remedy}; did you mean ${meant}?`;
+}
+
+/** Returns a list of names, after the compiler has checked that it has all of `Name`, and no other. */
+export function allOf<Name extends string>() {
+  return <const Listed extends Name>(
+    names: readonly Listed[] & ([Name] extends [Listed] ? unknown : { missing: Exclude<Name, Listed> }),
+  ): readonly Name[] => names;
+}
 
 /** An integer in [low, high]. */
 export function whole(low: number, high: number): Schema<number> {
@@ -53,7 +72,9 @@ export function whole(low: number, high: number): Schema<number> {
 }
 
 export function choice<const Choice extends string | number>(choices: readonly Choice[]): Schema<Choice> {
-  return v.picklist(choices, `write one of ${choices.join(", ")}`);
+  return v.picklist(choices, ({ input }) =>
+    suggest(`write one of ${choices.join(", ")}`, input, choices.map(String)),
+  );
 }
 
 /** A list, which is empty if it is omitted. */
@@ -77,7 +98,8 @@ export function object<const Entries extends v.ObjectEntries>(
     const name = String(path?.[0].key);
     const missing = Object.hasOwn(entries, name) ? entries[name] : undefined;
     const message = missing && v.safeParse(missing, undefined).issues?.[0].message;
-    return message ?? `no such field here; there are ${Object.keys(entries).join(", ")}`;
+    const known = Object.keys(entries);
+    return message ?? suggest(`no such field here; there are ${known.join(", ")}`, name, known);
   };
   const defined = (fields: object): object =>
     Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
@@ -85,7 +107,10 @@ export function object<const Entries extends v.ObjectEntries>(
     entries,
     remedy,
   );
-  return v.pipe(anyObject(), v.transform<Readonly<Record<string, unknown>>, unknown>(defined), fields);
+  // Unknown fields are reported first: a missing field is often a misspelt one.
+  const names = v.strictObject(v.entriesFromList(Object.keys(entries), v.optional(v.unknown())), remedy);
+  const given = v.pipe(anyObject(), v.transform<Readonly<Record<string, unknown>>, unknown>(defined));
+  return v.pipe(given, names as Schema<unknown>, fields);
 }
 
 /** A field of a value that has not been validated yet, for schemas that depend on it. */

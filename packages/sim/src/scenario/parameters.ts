@@ -8,7 +8,17 @@
  */
 
 import * as v from "valibot";
-import { anyObject, choice, object, parse, peek, ScenarioError, text, whole } from "./field-schemas.ts";
+import {
+  anyObject,
+  choice,
+  object,
+  parse,
+  peek,
+  ScenarioError,
+  suggest,
+  text,
+  whole,
+} from "./field-schemas.ts";
 import { everyLinkSet, leftBy, sampleLinkSets } from "./link-subsets.ts";
 
 type Assignment = Readonly<Record<string, unknown>>;
@@ -48,10 +58,18 @@ export function expandParameters(document: unknown): readonly unknown[] {
       );
     return value;
   };
+  const unused = new Set(parameters.map(([name]) => name));
   return assignments.map((assignment) => {
-    const filled = substitute(rest, assignment, "");
+    const filled = substitute(rest, assignment, "", unused);
+    const [name] = unused;
+    if (name !== undefined)
+      throw new ScenarioError(
+        `parameters.${name}`,
+        peek(declared, name),
+        `remove it, or write "$${name}" where its values belong`,
+      );
     JSON.stringify([filled, assignment], measure);
-    const values = Object.entries(assignment).map(([name, value]) => `${name}=${valueText(value)}`);
+    const values = Object.entries(assignment).map(([key, value]) => `${key}=${valueText(value)}`);
     return Object.assign({}, filled, { name: `${parse(text, rest["name"], "name")} (${values.join(", ")})` });
   });
 }
@@ -64,11 +82,12 @@ function valuesOf(name: string, given: unknown): readonly unknown[] {
   }
   if (typeof given !== "object" || given === null)
     throw new ScenarioError(path, given, 'write a list, or { "from": 1, "to": 10, "step": 1 }');
-  if (peek(given, "linksOf") !== undefined) return linkSetsOf(given, path);
-  const low = parse(whole(-wholeMax, wholeMax), peek(given, "from"), `${path}.from`);
+  if (["linksOf", "leaving", "count"].some((field) => peek(given, field) !== undefined))
+    return linkSetsOf(given, path);
+  const low = peek(given, "from");
   const range = object({
-    from: v.number(),
-    to: whole(low, wholeMax),
+    from: whole(-wholeMax, wholeMax),
+    to: whole(typeof low === "number" ? low : -wholeMax, wholeMax),
     step: v.nullish(whole(1, wholeMax), 1),
   });
   const { from, to, step } = parse(range, given, path);
@@ -117,22 +136,27 @@ function valueText(value: unknown): string {
   return Array.isArray(value) && value.length === 0 ? "none" : String(value);
 }
 
-function substitute(value: unknown, assignment: Assignment, path: string): unknown {
+/** Removes the parameters that it uses from `unused`. */
+function substitute(value: unknown, assignment: Assignment, path: string, unused: Set<string>): unknown {
   if (typeof value === "string" && value.startsWith("$")) {
     const name = value.slice(1);
-    if (!Object.hasOwn(assignment, name))
+    const known = Object.keys(assignment);
+    if (!known.includes(name))
       throw new ScenarioError(
         path,
         value,
-        `no such parameter; there are ${Object.keys(assignment).join(", ")}`,
+        suggest(`no such parameter; there are ${known.join(", ")}`, name, known),
       );
+    unused.delete(name);
     return assignment[name];
   }
   if (Array.isArray(value))
-    return value.map((item: unknown, position) => substitute(item, assignment, `${path}[${position}]`));
+    return value.map((item: unknown, position) =>
+      substitute(item, assignment, `${path}[${position}]`, unused),
+    );
   if (typeof value !== "object" || value === null) return value;
   const entries = Object.entries(value).map(([name, field]: [string, unknown]) => {
-    return [name, substitute(field, assignment, path === "" ? name : `${path}.${name}`)] as const;
+    return [name, substitute(field, assignment, path === "" ? name : `${path}.${name}`, unused)] as const;
   });
   return Object.fromEntries(entries);
 }

@@ -19,8 +19,10 @@ import { beyondKinds } from "../plan/contract.ts";
 import { healedLatencyDefault, type Plan } from "../plan/plan.ts";
 import { readFault } from "./fault-schema.ts";
 import {
+  amount,
   anyObject,
   choice,
+  flag,
   list,
   object,
   parse,
@@ -30,7 +32,9 @@ import {
   timeMaxMs,
   whole,
 } from "./field-schemas.ts";
+import { checkOptions } from "./option-schemas.ts";
 import { expandParameters } from "./parameters.ts";
+import { checkWrittenPlan, findDisabledFault } from "./written-plan.ts";
 
 /** The expected outcome of a scenario. */
 export type Expectation = {
@@ -67,7 +71,13 @@ export function parseScenarios(json: string): readonly Scenario[] {
 
 /** Like `parseScenarios`, for a document that is already parsed, from any format. Throws {@link ScenarioError}. */
 export function readScenarios(document: unknown): readonly Scenario[] {
-  return expandParameters(document).map(readScenario);
+  const scenarios = expandParameters(document).map(readScenario);
+  const disabled = scenarios.map(({ plan }) => (plan.generated === true ? null : findDisabledFault(plan)));
+  if (disabled[0] && !disabled.includes(null)) throw disabled[0];
+  // The values of a parameter may include a baseline without the fault, such as a loss of 0 percent.
+  return scenarios.map((scenario, position) =>
+    disabled[position] ? { ...scenario, plan: { ...scenario.plan, generated: true } } : scenario,
+  );
 }
 
 const time = whole(0, timeMaxMs);
@@ -105,8 +115,6 @@ const expectationSchema = object({
   ),
 });
 
-const threshold = v.message(v.pipe(v.number(), v.finite(), v.minValue(0)), "write a number of at least 0");
-
 const scenarioSchema = object({
   format: v.nullish(choice([1]), 1),
   name: v.pipe(
@@ -114,6 +122,7 @@ const scenarioSchema = object({
     v.regex(/^[\w .,:=()/>-]{1,200}$/, "use only letters, digits, spaces and . , : = ( ) / > -"),
   ),
   description: v.nullish(text, ""),
+  generated: v.nullish(flag),
   seed: v.nullish(whole(0, Number.MAX_SAFE_INTEGER), 1),
   members: v.nullish(whole(1, 9), 3),
   topology: v.nullish(choice(["mesh", "ring", "star-of-stars"]), "mesh"),
@@ -128,12 +137,44 @@ const scenarioSchema = object({
   beyond: list(choice(beyondKinds)),
   faults: list(v.unknown()),
   expect: v.optional(expectationSchema, {}),
-  thresholds: v.optional(object(v.entriesFromList(thresholdNames, v.exactOptional(threshold))), {}),
+  thresholds: v.optional(object(v.entriesFromList(thresholdNames, v.exactOptional(amount))), {}),
 });
 
+/**
+ * Whether a file without `generated` is a failure that 0.7.0 or earlier saved. It then spells out every default, and has
+ * the name of its seed or a verdict as its description.
+ */
+function isEarlierFailure(document: unknown, name: string, description: string): boolean {
+  const fields = [
+    "format",
+    "seed",
+    "members",
+    "topology",
+    "latency",
+    "diskUs",
+    "settings",
+    "livenessMs",
+    "contract",
+  ];
+  return (
+    fields.every((field) => peek(document, field) !== undefined) &&
+    (name.split(",")[0] === `seed ${peek(document, "seed")}` ||
+      /^(?:violation of|no progress|crash at) /.test(description))
+  );
+}
+
 function readScenario(document: unknown): Scenario {
-  const { description, beyond, faults: items, expect, thresholds, ...plan } = parse(scenarioSchema, document);
-  if (beyond.length > 0 && plan.contract !== "outOfModel")
+  const {
+    description,
+    generated,
+    beyond,
+    faults: items,
+    expect,
+    thresholds,
+    ...rest
+  } = parse(scenarioSchema, document);
+  checkOptions(rest);
+  if (beyond.length > 0 && rest.contract !== "outOfModel")
     throw new ScenarioError("beyond", beyond, "leave it out, or write contract: outOfModel");
   const faults = items.map(readFault);
   const ids = new Set<string>();
@@ -142,9 +183,22 @@ function readScenario(document: unknown): Scenario {
     ids.add(id);
   }
   const { verdict, invariant, happened, never, unansweredMs = null } = expect;
+  if (invariant !== "" && verdict !== "violation" && verdict !== "liveness")
+    throw new ScenarioError(
+      "expect.invariant",
+      invariant,
+      "leave it out, or write verdict: violation or liveness",
+    );
+  const plan = {
+    ...rest,
+    generated: generated ?? isEarlierFailure(document, rest.name, description),
+    ...(beyond.length === 0 ? {} : { beyond }),
+    faults,
+  };
+  if (!plan.generated) checkWrittenPlan(plan);
   return {
     description,
-    plan: { ...plan, ...(beyond.length === 0 ? {} : { beyond }), faults },
+    plan,
     expect: {
       verdict,
       invariant: invariant || null,
@@ -158,7 +212,7 @@ function readScenario(document: unknown): Scenario {
 
 /** Formats a scenario file. Parsing it gives the same plan, and therefore the same run. */
 export function writeScenario({ description, plan, expect, thresholds }: Scenario): string {
-  const { format, name, ...rest } = plan;
+  const { format, name, generated = false, ...rest } = plan;
   const { verdict, invariant, happened, never = [], unansweredMs } = expect;
   const expected = {
     verdict,
@@ -167,7 +221,7 @@ export function writeScenario({ description, plan, expect, thresholds }: Scenari
     ...(never.length === 0 ? {} : { never }),
     ...(unansweredMs === null ? {} : { unansweredMs }),
   };
-  const document = { format, name, description, ...rest, expect: expected };
+  const document = { format, name, description, generated, ...rest, expect: expected };
   const limits = Object.keys(thresholds).length === 0 ? {} : { thresholds };
   return `${JSON.stringify({ ...document, ...limits }, null, 2)}\n`;
 }
@@ -176,7 +230,7 @@ export function writeScenario({ description, plan, expect, thresholds }: Scenari
 export function scenarioOfFailure(plan: Plan, verdict: Verdict): Scenario {
   return {
     description: describeVerdict(verdict).split("\n")[0] ?? "",
-    plan,
+    plan: { ...plan, generated: true },
     expect: { verdict: "pass", invariant: null, happened: [], unansweredMs: null },
     thresholds: {},
   };

@@ -154,6 +154,8 @@ export class Machine {
   hasBegun = false;
   /** Faults that keep it down. */
   private holds = 0;
+  private startedAtUs = 0;
+  private endedAtUs = -1;
   private readonly world: Environment;
   private readonly random: RandomStream;
   private life = 0;
@@ -194,6 +196,16 @@ export class Machine {
     return this.process !== null;
   }
 
+  /** Whether a fault keeps it down. @internal */
+  get isHeld(): boolean {
+    return this.holds > 0 && !this.isUp;
+  }
+
+  /** Whether a process has run for some time since `atUs`. @internal */
+  ranAfter(atUs: number): boolean {
+    return this.endedAtUs > atUs || (this.isUp && Math.max(atUs, this.startedAtUs) < this.world.time.nowUs);
+  }
+
   get isPaused(): boolean {
     return this.process?.gate.isPaused ?? false;
   }
@@ -223,6 +235,7 @@ export class Machine {
     if (this.isUp || this.holds > 0 || this.brokenBy !== null) return;
     const { world } = this;
     this.life++;
+    this.startedAtUs = world.time.nowUs;
     this.hasPower = true;
     this.errorsAtStart = this.disk.errors;
     const gate = new ProcessGate();
@@ -430,6 +443,7 @@ export class Machine {
     // Whether a commit in progress took effect is unknown until the next start.
     this.state.die(this.random.chance(500_000));
     if (process === null) return;
+    this.endedAtUs = this.world.time.nowUs;
     void process.transport?.close();
     this.world.network.dropConnections(this.id);
   }

@@ -19,6 +19,7 @@ import { coordinationPlan } from "../plan.ts";
 import { runInvariants } from "../run/cluster-run.ts";
 import type { Workload } from "../run/round.ts";
 import { StackSimulation, type Trace } from "../simulated/stack-simulation.ts";
+import { rejectUncheckable } from "../uncheckable.ts";
 import { MachineApplication } from "./machine-application.ts";
 import { withNodeRandom } from "./user-code.ts";
 
@@ -75,14 +76,13 @@ function drawPlan(seed: number, options: SwarmOptions = {}): Plan {
 }
 
 function checkScenario(scenario: Scenario): Scenario {
-  const { plan, thresholds } = scenario;
+  const { plan } = scenario;
   if (!hasClusterHost(plan))
     throw new ScenarioError(
       "workload.kind",
       plan.workload.kind,
       "--host cluster runs only the scenarios that its own failures have saved; use --seeds A..B, or --host member",
     );
-  if (Object.keys(thresholds).length > 0)
-    throw new ScenarioError("thresholds", thresholds, "whole-stack runs are not measured; leave it out");
+  rejectUncheckable(scenario);
   return scenario;
 }

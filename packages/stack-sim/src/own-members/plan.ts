@@ -63,6 +63,9 @@ export function ownMembersPlan(seed: number, turn: number, options: StackPlanOpt
 export function caseOf({ workload: { parameters } }: Plan): Case | null {
   const name = parameters["ownMembers"];
   if (name === undefined) return null;
+  const other = Object.keys(parameters).find((key) => key !== "ownMembers");
+  if (other !== undefined)
+    throw new RangeError(`workload.parameters.${other} has no effect with ownMembers; leave it out`);
   const [, found] = Object.entries(cases).find(([known]) => known === name) ?? [];
   if (found !== undefined) return found;
   throw new RangeError(`workload.parameters.ownMembers must be one of: ${Object.keys(cases).join("; ")}`);
