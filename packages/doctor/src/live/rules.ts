@@ -62,11 +62,10 @@ const rules: readonly Rule[] = [
   stalledProcesses,
   lateArchive,
   failedBackups,
-  machineProblems,
-  failingSchedules,
-  splitVotes,
-  incomparableHashes,
 ];
+
+/** These follow `rules`, and find nothing without metrics or hashes. They are listed apart so that the dashboard's page omits their code. */
+const furtherRules: readonly Rule[] = [machineProblems, failingSchedules, splitVotes, incomparableHashes];
 
 /** The rules that status, member list and links decide alone. If one of them finds nothing, that problem does not exist now. */
 export const stateRules: ReadonlySet<string> = new Set([
@@ -129,9 +128,14 @@ export const examinedMetrics: readonly string[] = [
   "raft_election_duration_seconds",
 ];
 
-/** Applies all rules. A draft without members or evidence is no finding. */
+/** Applies all rules. */
 export function applyRules(cluster: Cluster): readonly Finding[] {
-  return rules
+  return findingsOf(cluster, [...rules, ...furtherRules]);
+}
+
+/** A draft without members or evidence is no finding. */
+function findingsOf(cluster: Cluster, chosen: readonly Rule[]): readonly Finding[] {
+  return chosen
     .flatMap((rule) => rule(cluster))
     .filter(({ members, evidence }) => members.length > 0 && evidence.length > 0)
     .map(({ atFault, ...draft }) => ({
@@ -143,10 +147,10 @@ export function applyRules(cluster: Cluster): readonly Finding[] {
     }));
 }
 
-/** The findings for readings, without their logs and without a verdict. `nowMs` is the wall clock. */
+/** The findings for readings, without their logs, `furtherRules` and a verdict. `nowMs` is the wall clock. */
 export function checkReadings(readings: readonly Reading[], nowMs: number): readonly Finding[] {
   const cluster = clusterOf(readings, readings.length, nowMs);
-  return applyRules(cluster).map((finding) => addressFinding(cluster, finding));
+  return findingsOf(cluster, rules).map((finding) => addressFinding(cluster, finding));
 }
 
 /** A response as it is shown. */
