@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runPlan } from "../../packages/sim/src/campaign/campaign.ts";
-import { compareWithExpected } from "../../packages/sim/src/campaign/expectation.ts";
+import { runSeed } from "../../packages/sim/src/campaign/campaign.ts";
+import { decideVerdict } from "../../packages/sim/src/campaign/final-verdict.ts";
 import { allCheckers } from "../../packages/sim/src/invariants/all-checkers.ts";
 import { findScenarios, scenarioNames } from "../../packages/sim/src/scenario/built-in-scenarios.ts";
 
@@ -15,8 +15,8 @@ for (const name of scenarioNames()) {
   for (const scenario of scenarios.filter((_, position) => position % step === 0)) {
     const { plan, description } = scenario;
     test(`${plan.name}: ${description}`, async () => {
-      const report = await runPlan(plan, { checkers: allCheckers });
-      assert.equal(compareWithExpected(scenario, report), null);
+      const options = { checkers: allCheckers, makePlan: () => plan, repeatsEvery: 0, measures: true };
+      assert.equal(decideVerdict(await runSeed(plan.seed, options), scenario).problem, null);
       assert.equal(plan.name.split(" (")[0], name);
       assert.notEqual(description, "");
     });

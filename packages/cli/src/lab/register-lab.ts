@@ -27,7 +27,7 @@ Exit codes (the worst of all runs):
   0 all passed          1 the lab could not run
   2 a member crashed (or the command is wrong)
   3 no progress         4 a check failed
-  6 inconclusive, or a threshold was exceeded
+  6 inconclusive, or a scenario's expectation or threshold failed
   130 interrupted before any failure`;
 
 const soakHelp = `

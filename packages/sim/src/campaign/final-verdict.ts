@@ -6,6 +6,7 @@
 import { describeVerdict, type Verdict } from "../invariants/verdict.ts";
 import type { RunMeasurement } from "../measure/measurement.ts";
 import { compareWithThresholds, describeBroken, type ThresholdResult } from "../measure/thresholds.ts";
+import { owedBy } from "../plan/contract.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import { compareWithExpected, isDrawn } from "./expectation.ts";
 import type { RunReport } from "./simulation.ts";
@@ -90,7 +91,10 @@ function describeOutage(
   { report, measurement }: Finished,
 ): string | null {
   const isAllowed =
-    isDrawn(plan) || thresholds.unrecovered !== undefined || (expect.unansweredMs?.atLeast ?? 0) > 0;
+    isDrawn(plan) ||
+    !owedBy(plan).rest ||
+    thresholds.unrecovered !== undefined ||
+    (expect.unansweredMs?.atLeast ?? 0) > 0;
   if (isAllowed || measurement === null || report.verdict.kind !== "pass") return null;
   const { outages, requests } = measurement;
   // Clients that stopped writing cannot show a recovery.

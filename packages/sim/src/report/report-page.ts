@@ -76,7 +76,7 @@ function allowedOutagesNote(records: readonly RunRecord[]): Markup | null {
   );
   return length === 0
     ? null
-    : markup`<p class="note">${counted(length, "run")} passed although the cluster had not recovered when the clients stopped. That is allowed if the faults are random, if the scenario expects the outage, or if no write failed.</p>`;
+    : markup`<p class="note">${counted(length, "run")} passed although the cluster had not recovered when the clients stopped. That is allowed if the faults are random, if the scenario's contract, expectations or thresholds permit the outage, or if no write failed.</p>`;
 }
 
 function about({ command, commit, startedAt, wallMs, jobs, isLive }: ReportInput): Markup {
