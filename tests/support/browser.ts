@@ -153,7 +153,7 @@ export class Browser {
   /** Presses and releases a key, as a keyboard does. */
   async key(key: " " | "Enter" | "Tab"): Promise<void> {
     const code = { " ": 32, Enter: 13, Tab: 9 }[key];
-    const event = { key, windowsVirtualKeyCode: code };
+    const event = { key, code: key === " " ? "Space" : key, windowsVirtualKeyCode: code };
     await this.send("Input.dispatchKeyEvent", { ...event, type: "keyDown", text: String.fromCharCode(code) });
     await this.send("Input.dispatchKeyEvent", { ...event, type: "keyUp" });
   }
