@@ -1,10 +1,13 @@
 /**
- * Replaces registry-subject.ts and registry-checkers.ts in a browser bundle (the `browser` field of package.json): the registry's
- * server and clients need Node.
+ * Replaces the registry's subject, checkers and faults in a browser bundle (the `browser` field of package.json): its server and
+ * clients need Node.
  */
 
 /** Without a registry, there is nothing for them to check. */
 export const registryCheckers: readonly never[] = [];
+
+/** Without a registry, a scenario can name none of its faults. */
+export const registryFaultNames: readonly string[] = [];
 
 /** @throws RangeError always */
 export function makeRegistrySubject(): never {
