@@ -24,7 +24,7 @@ export {
   type Reading,
   statusFromMetrics,
 } from "./live/reading.ts";
-export { checkReadings, examinedMetrics, stateRules } from "./live/rules.ts";
+export { checkStatus, examinedMetrics, stateRules } from "./live/rules.ts";
 export { thresholds } from "./live/thresholds.ts";
 export { type MemberTimings, readTimings, type Spread } from "./live/timings.ts";
 export { LogReader, type ReadLogs } from "./log-reader.ts";

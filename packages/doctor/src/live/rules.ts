@@ -147,8 +147,14 @@ function findingsOf(cluster: Cluster, chosen: readonly Rule[]): readonly Finding
     }));
 }
 
-/** The findings for readings, without their logs, `furtherRules` and a verdict. `nowMs` is the wall clock. */
+/** The findings for readings, without their logs and without a verdict. `nowMs` is the wall clock. */
 export function checkReadings(readings: readonly Reading[], nowMs: number): readonly Finding[] {
+  const cluster = clusterOf(readings, readings.length, nowMs);
+  return applyRules(cluster).map((finding) => addressFinding(cluster, finding));
+}
+
+/** {@link checkReadings} for readings that have neither metrics nor hashes. */
+export function checkStatus(readings: readonly Reading[], nowMs: number): readonly Finding[] {
   const cluster = clusterOf(readings, readings.length, nowMs);
   return findingsOf(cluster, rules).map((finding) => addressFinding(cluster, finding));
 }
