@@ -40,7 +40,7 @@ const libraries = {
     testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
   }),
   doctor: layer("", { isPure: true }),
-  dashboard: layer("doctor client"),
+  dashboard: layer("doctor client registry"),
   rpc: layer("budget transport etcd-api"),
   // Of the client, the server's metrics use only the layout of the keys and the reader of a machine's status.
   server: layer(

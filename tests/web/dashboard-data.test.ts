@@ -251,9 +251,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     assert.equal((await root.get("app/own"))?.text(), "no");
     await browser.press(/^Coordination$/);
     assert.doesNotMatch(await sees("Locks", /app\/lock/), /secret/);
-    await browser.press(/^Resume: job$/);
-    await submit("Resume");
-    await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
+    assert.doesNotMatch(await sees("Schedules", /job\s+paused/), /Resume/);
   });
 
   test("a restricted user starts at what they may read, and is told what to grant", async (context) => {

@@ -117,6 +117,9 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.ok(leader !== undefined && witness !== undefined);
       await browser.open(`${witness.clientUrl}/dashboard`);
       await browser.sees(/tolerates the failure of one/, ".verdict");
+      await browser.evaluate(`void new MutationObserver(() => {
+        window.badgesMax = Math.max(window.badgesMax ?? 0, document.querySelectorAll(".badge.leader").length);
+      }).observe(document.body, { subtree: true, childList: true, characterData: true })`);
       await leader.stop("kill");
       const verdict = await browser.sees(
         new RegExp(`^${first} does not respond[^]*m\\d is the leader[^]*was lost`, "m"),
@@ -125,8 +128,43 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.match(verdict, /One more failure and writes stop\./);
       assert.match(verdict, new RegExp(`${first} sent no heartbeat within the election timeout`));
       assert.match(await browser.text(".members"), /no response for/);
+      assert.equal(await browser.evaluate("badgesMax"), 1);
       await leader.serve();
       await browser.sees(/tolerates the failure of one/, ".verdict");
+    });
+
+    test("says that an edit can still take effect when a majority returns, as it then does", async (context) => {
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
+      const [, name = ""] =
+        /(m\d) is the leader/.exec(
+          await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
+        ) ?? [];
+      const leader = cluster.machines.find((one) => one.name === name) ?? assert.fail();
+      await browser.open(`${leader.clientUrl}/dashboard?leader#keys`);
+      await browser.press(/^New key…$/);
+      await browser.type("dialog [name=key]", "late");
+      // Holds the write, so that it reaches the leader just after the others have stopped.
+      await browser.evaluate(`(() => {
+        const realFetch = fetch;
+        fetch = (address, request) => !request.body?.includes("request_put") ? realFetch(address, request) :
+          new Promise((resolve) => { window.release = () => resolve(realFetch(address, request)); });
+      })()`);
+      await browser.press(/^Create$/, "dialog");
+      await until(() => browser.evaluate<boolean>('"release" in window'));
+      const paused = cluster.machines.filter((one) => one !== leader).map((one) => one.pause());
+      const resumeAll = (): void => {
+        for (const resume of paused.splice(0)) resume();
+      };
+      context.after(resumeAll);
+      await browser.evaluate("release()");
+      await browser.sees(/outcome is unknown[^]*can still take effect[^]*when a majority returns/, "dialog");
+      await browser.sees(/cannot reach a quorum/, "main");
+      // A majority that includes the leader has its entry.
+      paused.pop()?.();
+      await browser.sees(/^(?![^]*cannot reach a quorum)/, "main");
+      const read = await post(leader.clientUrl, "/v3/kv/range", { key: base64("late") });
+      assert.match(JSON.stringify(read), /"count":"1"/);
+      resumeAll();
     });
 
     test("transfers leadership, unless a follower is unresponsive", async () => {

@@ -6,7 +6,7 @@
 import {
   alarmText,
   blankReading,
-  checkReadings,
+  checkStatus,
   countMajority,
   directionOf,
   isArchiveLate,
@@ -106,6 +106,12 @@ export function leaderOf(cluster: ClusterView): KnownMember | null {
   return cluster.members.find(({ id }) => id === most?.[0]) ?? null;
 }
 
+/** Whether the member that serves the page can reach no majority. */
+export function lacksQuorum({ members, self }: ClusterView): boolean {
+  const view = members.find(({ id }) => id === self)?.view;
+  return view?.lead === "" || view?.hasLostQuorum === true;
+}
+
 /** Counts the healthy voters. `without` and `removed` suppose that a member is down, or has been removed. */
 export function majorityOf(
   cluster: ClusterView,
@@ -163,7 +169,7 @@ function readingsOf(cluster: ClusterView): readonly Reading[] {
  * the findings that need metrics, which the member computes less often. An isolated member has no data about the others.
  */
 export function findingsOf(cluster: ClusterView, fetched: readonly FindingView[]): readonly FindingView[] {
-  const fresh = checkReadings(readingsOf(cluster), cluster.nowMs);
+  const fresh = checkStatus(readingsOf(cluster), cluster.nowMs);
   if (cluster.members.some((member) => member.id === cluster.self && isIsolated(member)))
     return fresh.filter(({ rule }) => rule === "isolated");
   const further = fetched.filter(
@@ -379,6 +385,12 @@ export function effectOf(
   const isLeader = leaderOf(cluster)?.id === id;
   const before = majorityOf(cluster);
   const handsOver = isLeader ? `${name} is the leader: another member is elected first. ` : "";
+  const { autopilot, members } = cluster;
+  const isManaged = members.some((one) => one.id === id && one.leaderPriority !== undefined);
+  const hasStandby =
+    autopilot?.isPaused === false &&
+    members.some((one) => one.role === "learner" && one.leaderPriority !== undefined && takesPart(one));
+  const successor = isManaged && hasStandby ? "The autopilot can then give its vote to a standby. " : "";
   const reported = (after: Majority, what: string): Effect => {
     const isDangerous = after.spare < 0;
     return {
@@ -391,25 +403,33 @@ export function effectOf(
       if (!isVoter) return { isDangerous: false, text: `${name} serves no clients; it has no vote.` };
       return reported(
         majorityOf(cluster, { without: id }),
-        `${handsOver}${name} serves no clients, and its vote does not count. `,
+        `${handsOver}${name} serves no clients, and its vote does not count. ${successor}`,
       );
     case "reinstate":
       return { isDangerous: false, text: `${name} returns to service and catches up.` };
     case "remove": {
-      if (!isVoter) return { isDangerous: false, text: `${name} has no vote: the quorum does not change.` };
+      const outlook = isManaged
+        ? `If ${name} still runs or starts again, it joins as a new member.`
+        : `The removal is permanent: ${name} cannot rejoin with its data.`;
+      if (!isVoter)
+        return { isDangerous: false, text: `${name} has no vote: the quorum does not change. ${outlook}` };
       if (before.voters === 1)
         return { isDangerous: true, text: `${name} is the only voter: without it there is no cluster.` };
       const after = majorityOf(cluster, { removed: id });
       return reported(
         after,
-        `${handsOver}${after.voters} ${after.voters === 1 ? "voter remains" : "voters remain"}. The removal is permanent: ${name} cannot rejoin with its data. `,
+        `${handsOver}${after.voters} ${after.voters === 1 ? "voter remains" : "voters remain"}. ${outlook} ${successor}`,
       );
     }
     case "promote": {
       const after = majorityOf(cluster, { added: 1 });
+      const undoing =
+        autopilot !== undefined && after.voters > autopilot.voters
+          ? "When the autopilot is resumed, one voter becomes a standby again. "
+          : "";
       return reported(
         after,
-        `${name} gets a vote once it has caught up: ${after.needed} of ${after.voters} voters are needed then. `,
+        `${name} gets a vote once it has caught up: ${after.needed} of ${after.voters} voters are needed then. ${undoing}`,
       );
     }
     case "add": {

@@ -111,6 +111,8 @@ export type KnownMember = {
   readonly awaitsVote: boolean;
   /** Whether an administrator isolated it, as far as the responding member knows. */
   readonly isIsolated: boolean;
+  /** Present if the autopilot manages the member. */
+  readonly leaderPriority?: number;
   /** Its last reported status; null if there is none yet. */
   readonly view: MemberView | null;
   /** The age of `view`. */
@@ -132,16 +134,22 @@ export type ClusterView = {
   /** The voters of the current configuration. During joint consensus there are two sets, and each needs a majority. */
   readonly voters: readonly (readonly string[])[];
   readonly members: readonly KnownMember[];
+  /** The wanted number of voters. Absent if the cluster has no autopilot. */
+  readonly autopilot?: { readonly voters: number; readonly isPaused: boolean };
+  /** Whether the responding member runs in an application, through `join()`. */
+  readonly isReplica?: boolean;
   readonly alarms: readonly { readonly member: string; readonly alarm: string }[];
   /** The authenticated user; null if authentication is disabled. */
   readonly user: string | null;
   readonly mayAdminister: boolean;
 };
 
-/** The keys that the user may read: disjoint ranges `[low, high)` in order, in base64. A null `high` is no bound. */
+/** The keys that the user may read and write: disjoint ranges `[low, high)` in order, in base64. A null `high` is no bound. */
 export type ReadableView = {
   /** Null if the user may read everything. */
   readonly ranges: readonly { readonly low: string; readonly high: string | null }[] | null;
+  /** Null if the user may write everything. Migration: release 0.7.0 sends none. */
+  readonly writable?: ReadableView["ranges"];
 };
 
 /** An event at a member. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { adviceAgainst } from "../src/action-advice.ts";
 import {
   archiveOf,
   effectOf,
@@ -323,4 +324,33 @@ test("a link with a long round trip is slow", () => {
     return linkState(clusterOf(2, { a: { view: { links } } }), "a", "b").isSlow;
   };
   assert.deepEqual([0.5, 40, 1400].map(isSlow), [false, false, true]);
+});
+
+describe("actions under the autopilot", () => {
+  const managed = (differences: Readonly<Record<string, Difference>>, isPaused = false): ClusterView => {
+    const cluster = clusterOf(3, differences);
+    const members = cluster.members.map((member) => ({ leaderPriority: 0, ...member }));
+    return { ...cluster, members, autopilot: { voters: 3, isPaused } };
+  };
+
+  test("a voter can be removed only while it is down, and the effect says that it can return", () => {
+    const cluster = managed({ c: { error: "refused", ageMs: 60_000 } });
+    assert.match(adviceAgainst(cluster, "remove", "b"), /b is running, and would join again/);
+    assert.equal(adviceAgainst(cluster, "remove", "c"), "");
+    assert.match(effectOf(cluster, "remove", "c").text, /starts again, it joins as a new member/);
+    assert.equal(adviceAgainst(clusterOf(3), "remove", "b"), "");
+    assert.match(effectOf(clusterOf(3), "remove", "b").text, /The removal is permanent/);
+  });
+
+  test("the leadership is not transferred to a lower priority, unless the autopilot is paused", () => {
+    const high = { leaderPriority: 1 };
+    assert.equal(adviceAgainst(managed({}), "transfer"), "");
+    assert.match(adviceAgainst(managed({ a: high }), "transfer"), /move the leadership to a.*pause/);
+    assert.equal(adviceAgainst(managed({ a: high }, true), "transfer"), "");
+    const shared = managed({ a: high, b: high });
+    assert.deepEqual(
+      ["", "b", "c"].map((to) => adviceAgainst(shared, "transfer", to) === ""),
+      [true, true, false],
+    );
+  });
 });

@@ -13,5 +13,5 @@ export const unknownOutcomeStart = "The outcome is unknown";
 
 /** The message for an action that may have taken effect. */
 export function unknownOutcomeText(cause: string): string {
-  return `${unknownOutcomeStart}: ${cause}. The request expires unless a member starts it within ${actionLifetimeMs / 1000} s of sending. Check the result before you try again.`;
+  return `${unknownOutcomeStart}: ${cause}. If a member has started the request, it can still take effect, even much later when a majority returns. Otherwise it expires ${actionLifetimeMs / 1000} s after sending. Check the result before you try again.`;
 }

@@ -4,11 +4,12 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
+import { adviceAgainst, type MemberAction } from "../action-advice.ts";
 import { type Effect, effectOf, endpointsFlagOf, isIsolated, leaderOf, nameOf } from "../assessment.ts";
 import type { ClusterView, KnownMember } from "../view.ts";
 import { type Api, failureText, type Shown } from "./api.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
-import { dismissButton, levelSign } from "./formatting.ts";
+import { dismissButton, levelSign, quiet } from "./formatting.ts";
 
 /** Membership changes wait until members have caught up. */
 const longMs = 120_000;
@@ -44,9 +45,6 @@ type Plan = {
   readonly run: (fields: Readonly<Record<string, string>>) => Promise<string>;
 };
 
-/** An action whose effect depends on which members are healthy. */
-type Assessed = Parameters<typeof effectOf>[1];
-
 /** The response of `/raft/stepdown`. */
 type StepDown = {
   readonly leader: { readonly id: string };
@@ -55,7 +53,8 @@ type StepDown = {
   readonly canForce: boolean;
 };
 
-type Choice = { readonly name: string; readonly effect: Effect; readonly begin: () => void };
+/** Without `begin`, the action is not offered, and `effect` says what to do instead. */
+type Choice = { readonly name: string; readonly effect: Effect; readonly begin: (() => void) | null };
 type Open =
   | {
       readonly kind: "choice";
@@ -96,40 +95,28 @@ export class Actions {
     const isLeader = leaderOf(cluster)?.id === id;
     const isIsolatedNow = isIsolated(member);
     const toggle = isIsolatedNow ? "reinstate" : "isolate";
-    const choices: Choice[] = [
-      ...(isLeader
-        ? [
-            {
-              name: "Transfer leadership…",
-              effect: transferLeadership(name),
-              begin: () => this.stepDown(cluster),
-            },
-          ]
-        : []),
-      {
-        name: isIsolatedNow ? "Reinstate…" : "Isolate…",
-        effect: effectOf(cluster, toggle, id),
-        begin: () => this.setIsolated(cluster, id, !isIsolatedNow),
-      },
-      ...(role === "learner"
-        ? [
-            {
-              name: "Promote…",
-              effect: effectOf(cluster, "promote", id),
-              begin: () => this.promote(cluster, id),
-            },
-          ]
-        : []),
-      {
-        name: "Replace…",
-        effect: {
-          isDangerous: false,
-          text: `A new member replaces ${name}, which is removed when the new member has caught up.`,
-        },
-        begin: () => this.replace(cluster, id),
-      },
-      { name: "Remove…", effect: effectOf(cluster, "remove", id), begin: () => this.remove(cluster, id) },
-    ];
+    const choice = (action: MemberAction, verb: string, effect: Effect, begin: () => void): Choice => {
+      const text = adviceAgainst(cluster, action, action === "transfer" ? "" : id);
+      return text === ""
+        ? { name: verb, effect, begin }
+        : { name: verb, effect: { isDangerous: false, text }, begin: null };
+    };
+    const replacement = {
+      isDangerous: false,
+      text: `A new member replaces ${name}, which is removed when the new member has caught up.`,
+    };
+    const choices = [
+      isLeader &&
+        cluster.members.length > 1 &&
+        choice("transfer", "Transfer leadership", transferLeadership(name), () => this.stepDown(cluster)),
+      choice(toggle, isIsolatedNow ? "Reinstate" : "Isolate", effectOf(cluster, toggle, id), () =>
+        this.setIsolated(cluster, id, !isIsolatedNow),
+      ),
+      role === "learner" &&
+        choice("promote", "Promote", effectOf(cluster, "promote", id), () => this.promote(cluster, id)),
+      choice("replace", "Replace", replacement, () => this.replace(cluster, id)),
+      choice("remove", "Remove", effectOf(cluster, "remove", id), () => this.remove(cluster, id)),
+    ].filter((one) => one !== false);
     const facts = [
       `ID ${id}`,
       `peer address: ${peerAddresses.join(", ") || "?"}`,
@@ -140,6 +127,11 @@ export class Actions {
 
   /** Adds a member. */
   add(cluster: ClusterView): void {
+    const advice = adviceAgainst(cluster, "add");
+    if (advice !== "") {
+      this.show({ kind: "choice", title: "Add a member", facts: [advice], choices: [] });
+      return;
+    }
     this.plan(cluster, {
       title: "Add a member",
       effect: effectOf(cluster, "add", ""),
@@ -174,14 +166,17 @@ export class Actions {
 
   /** Disarms an alarm. */
   disarm(cluster: ClusterView, member: string, alarm: string): void {
+    const others = cluster.alarms.filter((one) => one.alarm === alarm && one.member !== member);
     this.plan(cluster, {
       title: `Disarm ${alarm}`,
       effect: {
         isDangerous: false,
         text:
-          alarm === "NOSPACE"
-            ? "Writes are accepted again. If there is still no space, the next write raises the alarm again."
-            : "Members are trusted again. Replace the one that differs first.",
+          others.length > 0
+            ? `${alarm} stays in force until the other members' alarms are disarmed too.`
+            : alarm === "NOSPACE"
+              ? "Writes are accepted again. If there is still no space, the next write raises the alarm again."
+              : "Members are trusted again. Replace the one that differs first.",
       },
       command: "quorate alarm disarm",
       verb: "Disarm",
@@ -287,7 +282,7 @@ export class Actions {
       h(
         "div",
         { class: "buttons" },
-        this.cancelButton("Cancel"),
+        this.cancelButton(isRunning ? "Close" : "Cancel"),
         h(
           "button",
           { type: "submit", class: effect?.isDangerous ? "dangerous" : "main", disabled: !isReady },
@@ -423,8 +418,11 @@ export class Actions {
     const plan = planFor("", "");
     this.plan(cluster, plan);
     this.api.get<StepDown>("/raft/stepdown", longMs).then(
-      ({ leader, to, reasons, canForce }) =>
-        this.applyCheck(plan, { ...planFor(leader.id, to?.id ?? ""), objections: reasons, canForce }),
+      ({ leader, to, reasons, canForce }) => {
+        const advice = adviceAgainst(cluster, "transfer", to?.id);
+        const check = advice === "" ? { objections: reasons, canForce } : { objections: [advice] };
+        this.applyCheck(plan, { ...planFor(leader.id, to?.id ?? ""), ...check });
+      },
       (error: unknown) => {
         if (this.isShown(plan)) this.failure = errorMessage(error);
         this.redraw();
@@ -543,10 +541,14 @@ const addressField: Field = {
 };
 
 /** What a dialog showed. Members disagree about each other's health, so the page itself compares the effect of `action`. */
-function shownOf(cluster: ClusterView, action?: Assessed, id = ""): Shown {
+function shownOf(cluster: ClusterView, action?: Parameters<typeof effectOf>[1], id = ""): Shown {
   return {
     members: { leader: leaderOf(cluster)?.id ?? "0", voters: cluster.voters.flat().join() },
-    holdsIn: action && ((now) => effectOf(now, action, id).text === effectOf(cluster, action, id).text),
+    holdsIn:
+      action &&
+      ((now) =>
+        adviceAgainst(now, action, id) === "" &&
+        effectOf(now, action, id).text === effectOf(cluster, action, id).text),
   };
 }
 
@@ -565,7 +567,7 @@ function choiceView(facts: readonly string[], choices: readonly Choice[]): View 
     {},
     h(
       "ul",
-      { class: "facts" },
+      { class: choices.length === 0 ? "effect" : "facts" },
       facts.map((fact) => h("li", {}, fact)),
     ),
     h(
@@ -575,7 +577,7 @@ function choiceView(facts: readonly string[], choices: readonly Choice[]): View 
         h(
           "li",
           { key: name },
-          h("button", { type: "button", onclick: begin }, name),
+          begin === null ? quiet(name) : h("button", { type: "button", onclick: begin }, `${name}…`),
           h("p", {}, effect.isDangerous && [levelSign("critical"), " "], effect.text),
         ),
       ),

@@ -12,6 +12,8 @@ import {
 import { type ClusterView, portTokenFragment, portTokenHeader } from "../view.ts";
 
 const timeoutMs = 5000;
+/** A download may take any time, as long as it does not stall for this long. */
+const stallMs = 30_000;
 /** The error for a JWT that was issued before users or roles last changed. As in etcd, its status is 400. */
 const outdatedToken = "etcdserver: revision of auth store is old";
 
@@ -62,12 +64,12 @@ export class Api {
 
   /** Fetches JSON. @throws ApiError */
   async get<Result>(path: string, limitMs: number = timeoutMs): Promise<Result> {
-    return (await this.send(path, { method: "GET" }, limitMs)).json() as Promise<Result>;
+    return this.exchange(path, { method: "GET" }, limitMs);
   }
 
   /** Posts JSON, and returns the JSON response. @throws ApiError */
   async post<Result>(path: string, body: object, limitMs: number = timeoutMs): Promise<Result> {
-    return (await this.send(path, this.json(body), limitMs)).json() as Promise<Result>;
+    return this.exchange(path, this.json(body), limitMs);
   }
 
   /**
@@ -89,7 +91,7 @@ export class Api {
     preconditions.set("deadline", cluster.deadline);
     const request = this.json(body, { [preconditionsHeader]: preconditions.toString() });
     try {
-      return (await (await this.send(path, request, limitMs)).json()) as Result;
+      return await this.exchange(path, request, limitMs);
     } catch (error) {
       const text = errorMessage(error);
       if (error instanceof ApiError && (error.isRejection || definiteErrors.test(text))) throw error;
@@ -99,7 +101,19 @@ export class Api {
 
   /** Posts JSON, and returns the response as a file. @throws ApiError */
   async download(path: string): Promise<Blob> {
-    return (await this.send(path, this.json({}), null)).blob();
+    return this.send(path, this.json({}), stallMs, ({ body }, restartTimer) => {
+      const watch = new TransformStream({
+        transform(chunk, stream) {
+          restartTimer();
+          stream.enqueue(chunk);
+        },
+      });
+      return new Response(body?.pipeThrough(watch)).blob();
+    });
+  }
+
+  private exchange<Result>(path: string, request: RequestInit, limitMs: number): Promise<Result> {
+    return this.send(path, request, limitMs, (response) => response.json() as Promise<Result>);
   }
 
   private json(body: object, more: Readonly<Record<string, string>> = {}): RequestInit {
@@ -110,11 +124,13 @@ export class Api {
     };
   }
 
-  private async send(
+  /** The page's only `fetch`. The time limit also covers `read`, which can restart it. */
+  private async send<Result>(
     path: string,
     request: RequestInit,
-    limitMs: number | null = timeoutMs,
-  ): Promise<Response> {
+    limitMs: number,
+    read: (response: Response, restartTimer: () => void) => Promise<Result>,
+  ): Promise<Result> {
     // The gateway takes only tokens.
     if (path.startsWith("/v3/") && this.authorization?.startsWith("Basic ") === true)
       throw new ApiError(
@@ -126,22 +142,31 @@ export class Api {
     if (this.authorization !== null) headers.set("authorization", this.authorization);
     const portToken = sessionStorage.getItem(portTokenHeader);
     if (portToken !== null) headers.set(portTokenHeader, portToken);
-    let response: Response;
+    const limit = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const restartTimer = (): void => {
+      clearTimeout(timer);
+      timer = setTimeout(() => limit.abort(), limitMs);
+    };
+    restartTimer();
     try {
-      const signal = limitMs === null ? null : AbortSignal.timeout(limitMs);
       // A client certificate, and the cookie of a login proxy, count as credentials.
-      response = await fetch(addressOf(path), {
+      const response = await fetch(addressOf(path), {
         ...request,
         headers,
-        signal,
+        signal: limit.signal,
         credentials: "same-origin",
         cache: "no-store",
       });
+      if (!response.ok) throw await errorOf(response);
+      return await read(response, restartTimer);
     } catch (error) {
-      throw new ApiError(0, `no response from ${location.host}: ${errorMessage(error)}`);
+      if (error instanceof ApiError) throw error;
+      const cause = limit.signal.aborted ? ` within ${limitMs / 1000} s` : `: ${errorMessage(error)}`;
+      throw new ApiError(0, `no response from ${location.host}${cause}`);
+    } finally {
+      clearTimeout(timer);
     }
-    if (response.ok) return response;
-    throw await errorOf(response);
   }
 }
 

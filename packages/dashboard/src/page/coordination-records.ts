@@ -19,6 +19,7 @@ import {
   parseState,
   type ScheduleState,
   scheduleKeys,
+  withCancel,
 } from "@quorate/client/schedule-state";
 import { bytesOf, fromBase64, keyText } from "./bytes.ts";
 import type { Group } from "./key-groups.ts";
@@ -50,7 +51,7 @@ export type Run = {
   readonly replica: string;
   readonly startedAtMs: number | null;
   readonly endedAtMs: number | null;
-  /** `running`, `waiting to retry`, `lost`, or how a past run ended. */
+  /** `running`, `waiting to retry`, `canceled, waiting for the job`, `lost`, or how a past run ended. */
   readonly status: string;
   readonly detail: string;
   /** What the job has returned, as JSON; empty if that was not kept. */
@@ -70,6 +71,8 @@ export type Schedule = {
   readonly argument: string;
   /** Whether a requested run has not started yet. */
   readonly hasRequest: boolean;
+  /** Whether a cancellation would end or drop a run. */
+  readonly isCancelable: boolean;
   readonly active: readonly Run[];
   /** Newest first. */
   readonly history: readonly Run[];
@@ -122,7 +125,8 @@ export function scheduleOf({ keys }: Group): Schedule | null {
   if (state === null) return null;
   const activeRun = (run: ActiveRun): Run => {
     const isAlive = keys.some(({ rest }) => rest === scheduleKeys.claim(run));
-    return { ...runOf(run), status: run.lease === null ? "waiting to retry" : isAlive ? "running" : "lost" };
+    const alive = run.isCanceled === true ? "canceled, waiting for the job" : "running";
+    return { ...runOf(run), status: run.lease === null ? "waiting to retry" : isAlive ? alive : "lost" };
   };
   return {
     cron: shownText(textOf(state.cron)),
@@ -133,14 +137,20 @@ export function scheduleOf({ keys }: Group): Schedule | null {
     handler: textOf(state.handler),
     argument: jsonOf(state.argument ?? undefined),
     hasRequest: state.request?.isClaimed === false,
+    isCancelable: withCancel(state, "", 0) !== state,
     active: state.active.slice(0, runsMax).map(activeRun),
     history: state.history.slice(0, runsMax).map(runOf),
   };
 }
 
-/** The values of a schedule's candidate keys. */
-export function candidatesOf({ keys }: Group): readonly string[] {
-  return keys.filter(({ rest }) => rest.startsWith(scheduleKeys.candidates)).map(valueText);
+/** The handler of a stored schedule, as the record names it. */
+export function handlerOf({ keys }: Group): string | undefined {
+  return stateOf(keys.find(({ rest }) => rest === scheduleKeys.state))?.handler;
+}
+
+/** Whether a running replica declares the schedule. */
+export function hasCandidate({ keys }: Group): boolean {
+  return keys.some(({ rest }) => rest.startsWith(scheduleKeys.candidates));
 }
 
 /** A value as one line of text. */

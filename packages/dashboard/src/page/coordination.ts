@@ -3,7 +3,7 @@
  * maps, counters and rate limits.
  */
 
-import { defaultPrefix, escapeName, type Kind } from "@quorate/client/key-layout";
+import { completePrefix, defaultPrefix, escapeName, type Kind } from "@quorate/client/key-layout";
 import type { Machines } from "@quorate/client/machine-status";
 import { scheduleKeys } from "@quorate/client/schedule-state";
 import { spanText } from "../assessment.ts";
@@ -11,6 +11,8 @@ import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, editableText, endOfPrefix, keyText, toBase64 } from "./bytes.ts";
 import {
   type Claim,
+  handlerOf,
+  hasCandidate,
   isMutex,
   nameOfGroup,
   newestWindowOf,
@@ -20,7 +22,7 @@ import {
   valueLine,
 } from "./coordination-records.ts";
 import { type Child, h, valueOf } from "./dom.ts";
-import { levelSign, quiet, timeText } from "./formatting.ts";
+import { quiet, quorumNotice, timeText } from "./formatting.ts";
 import { type Group, type Groups, readGroups } from "./key-groups.ts";
 import { leaseOf } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
@@ -28,6 +30,7 @@ import { type Lock, type Locks, readLocks } from "./locks.ts";
 import { fetchMachines, machineList } from "./machine-rows.ts";
 import { ReadableKeys } from "./readable-keys.ts";
 import { ScheduleDialog } from "./schedule-dialog.ts";
+import { mayChangeSchedule } from "./schedule-requests.ts";
 import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
 import { grid, section, table } from "./tables.ts";
 
@@ -35,6 +38,8 @@ const prefixName = "quorate-coordination-prefix";
 const quorumTimeoutMs = 1500;
 const claimsShown = 8;
 const prefixesTried = 8;
+/** Each takes a request. */
+const handlersChecked = 20;
 const kinds: readonly Kind[] = [
   "singleton",
   "semaphore",
@@ -57,6 +62,8 @@ type Activity = {
   /** The stored schedules whose names start with `storedStart`. */
   readonly stored: Groups;
   readonly storedStart: string;
+  /** The handlers of `stored` that no running replica has. */
+  readonly missingHandlers: readonly string[];
 };
 
 type Data = {
@@ -83,7 +90,7 @@ export class Coordination {
   private readonly activity: LazyResult<Activity>;
   /** Counting the keys of a large map is expensive, so these are read less often. */
   private readonly data: LazyResult<Data>;
-  private prefix = localStorage.getItem(prefixName) ?? defaultPrefix;
+  private prefix = enteredPrefix() ?? defaultPrefix;
   private isPrefixChosen = false;
   private polls = 0;
   private typed = this.prefix;
@@ -132,15 +139,19 @@ export class Coordination {
         () => this.open(),
         this.prefixForm(),
         this.activity.view(
-          ({ isCurrent, readable, singletons, locks, semaphores, schedules, stored, storedStart }) => [
+          ({
+            isCurrent,
+            readable,
+            singletons,
+            locks,
+            semaphores,
+            schedules,
+            stored,
+            storedStart,
+            missingHandlers,
+          }) => [
             readable.notice(bytesOf(this.prefix), "locks, schedules and shared data"),
-            !isCurrent &&
-              h(
-                "p",
-                { key: "stale", class: "failure", role: "alert" },
-                levelSign("warning"),
-                " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
-              ),
+            !isCurrent && quorumNotice("holders and runs"),
             list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], (group) =>
               holderCells(singletonOf(group), group),
             ),
@@ -151,9 +162,15 @@ export class Coordination {
               ["Permits in use", "Holders", "Waiting"],
               semaphoreCells,
             ),
-            list("Schedules", schedules, scheduleHead, this.scheduleCells(false)),
+            list("Schedules", schedules, scheduleHead, this.scheduleCells(readable, null)),
             (stored.groups.length > 0 || storedStart !== "") &&
-              list("Stored schedules", stored, scheduleHead, this.scheduleCells(true), this.storedSearch()),
+              list(
+                "Stored schedules",
+                stored,
+                scheduleHead,
+                this.scheduleCells(readable, missingHandlers),
+                this.storedSearch(),
+              ),
           ],
         ),
       ),
@@ -177,9 +194,21 @@ export class Coordination {
     ];
   }
 
-  private scheduleCells(isStored: boolean): (group: Group) => readonly Child[] {
-    return (group) =>
-      scheduleCells(group, this.deps.nowMs(), (action) => this.dialog.open(action, group, isStored));
+  /** `missingHandlers` is null for declared schedules. */
+  private scheduleCells(
+    readable: ReadableKeys,
+    missingHandlers: readonly string[] | null,
+  ): (group: Group) => readonly Child[] {
+    const isStored = missingHandlers !== null;
+    return (group) => {
+      const isOrphan = isStored ? missingHandlers.includes(handlerOf(group) ?? "") : !hasCandidate(group);
+      return scheduleCells(group, {
+        nowMs: this.deps.nowMs(),
+        isOrphan,
+        isPermitted: (action) => mayChangeSchedule(readable, { action, group, isStored }),
+        onAction: (action) => this.dialog.open(action, group, isStored, isOrphan),
+      });
+    };
   }
 
   private storedSearch(): Child {
@@ -201,9 +230,10 @@ export class Coordination {
         class: "search",
         onsubmit: (event) => {
           event.preventDefault();
-          this.isPrefixChosen = true;
-          this.prefix = this.typed;
-          localStorage.setItem(prefixName, this.prefix);
+          localStorage.setItem(prefixName, this.typed);
+          this.isPrefixChosen = this.typed !== "";
+          this.prefix = enteredPrefix() ?? defaultPrefix;
+          this.typed = this.prefix;
           this.activity.clear();
           this.data.clear();
           this.open();
@@ -229,13 +259,19 @@ export class Coordination {
   }
 }
 
+/** The prefix that the user has entered, completed as the client does. Null if there is none, or if it was cleared. */
+function enteredPrefix(): string | null {
+  const entered = localStorage.getItem(prefixName) ?? "";
+  return entered === "" ? null : completePrefix(entered);
+}
+
 /**
  * The prefix that was entered last, or else the application's. If the user may read nothing under it, the first prefix of
  * the user's permissions that has a primitive.
  * @throws ApiError
  */
 async function startingPrefix(api: Api): Promise<string> {
-  const usual = localStorage.getItem(prefixName) ?? (await readPrefix(api));
+  const usual = enteredPrefix() ?? (await readPrefix(api));
   const readable = await ReadableKeys.load(api);
   if (readable.touches(bytesOf(usual))) return usual;
   const afterPrefix = new RegExp(`(?<=/)(?:${kinds.join("|")})/.*`, "s");
@@ -275,7 +311,35 @@ async function readActivity(api: Api, prefix: string, storedStart: string): Prom
     readGroups(readable, `${prefix}schedule/`, "queue", { needs }),
     readGroups(readable, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
   ]);
-  return { isCurrent, readable, singletons, locks, semaphores, schedules, stored, storedStart };
+  const missingHandlers = await findMissingHandlers(readable, prefix, stored);
+  return {
+    isCurrent,
+    readable,
+    singletons,
+    locks,
+    semaphores,
+    schedules,
+    stored,
+    storedStart,
+    missingHandlers,
+  };
+}
+
+/** The replicas that have a handler are listed under the handler's name, not under each schedule's. */
+async function findMissingHandlers(
+  readable: ReadableKeys,
+  prefix: string,
+  { groups }: Groups,
+): Promise<readonly string[]> {
+  const handlers = [...new Set(groups.flatMap((group) => handlerOf(group) ?? []))];
+  const missing = await Promise.all(
+    handlers.slice(0, handlersChecked).map(async (handler) => {
+      const start = bytesOf(`${prefix}stored-schedule/${escapeName(handler)}/${scheduleKeys.candidates}`);
+      const { kvs = [] } = await readable.read(start, endOfPrefix(start), { limit: 1, keys_only: true });
+      return kvs.length === 0 && readable.covers(start) ? [handler] : [];
+    }),
+  );
+  return missing.flat();
 }
 
 /** A heading and a table with one row for each primitive of a kind. `search` replaces the table's own search of its rows. */
@@ -296,7 +360,9 @@ function list(
     search,
     rows.length === 0
       ? quiet("None under this prefix.")
-      : (search === null ? table : grid)(["Name", ...head], rows),
+      : search === null
+        ? table(title, ["Name", ...head], rows)
+        : grid(["Name", ...head], rows),
     hasMore &&
       quiet(
         `Only the first ${rows.length} are shown. ${search === null ? "The key browser has" : "Search for"} the rest.`,
@@ -328,7 +394,9 @@ function lockList({ groups, hasMore }: Groups, { locks, isComplete }: Locks): Ch
     "div",
     { key: "Locks", class: "primitives", "data-kind": "Locks" },
     h("h3", {}, "Locks and elections"),
-    rows.length === 0 ? quiet("None found.") : table(["Name", "Holder", "Fencing token", "Waiting"], rows),
+    rows.length === 0
+      ? quiet("None found.")
+      : table("Locks", ["Name", "Holder", "Fencing token", "Waiting"], rows),
     (hasMore || !isComplete) &&
       h("p", {}, quiet("There are too many keys to check all. Locks and holders may be missing.")),
   );

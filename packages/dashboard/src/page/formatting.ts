@@ -44,6 +44,16 @@ export function levelSign(level: Level): View {
   return h("span", { class: `sign ${level}`, role: "img", "aria-label": word }, sign);
 }
 
+/** The warning above data that the member cannot confirm. `things` names them. */
+export function quorumNotice(things: string): View {
+  return h(
+    "p",
+    { key: "stale", class: "failure", role: "alert" },
+    levelSign("warning"),
+    ` This member cannot reach a quorum. The ${things} below are the last that it knows of, and may have changed. Changes need a majority.`,
+  );
+}
+
 /** Text of less importance. */
 export function quiet(text: string): View {
   return h("span", { class: "quiet" }, text);

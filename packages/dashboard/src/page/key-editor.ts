@@ -38,10 +38,11 @@ type Draft = {
 
 /** The dialog, which is closed at first. */
 export class KeyEditor {
+  /** Null while the dialog is closed. The page carries it over to the same user's next login. */
+  draft: Draft | null = null;
   private readonly api: Api;
   private readonly redraw: () => void;
   private readonly onAttempt: (key: Uint8Array) => void;
-  private draft: Draft | null = null;
   private opener: Element | null = null;
 
   /** `onAttempt` is called with the key after a change or a conflict. */
@@ -102,7 +103,7 @@ export class KeyEditor {
         h(
           "div",
           { key: "buttons", class: "buttons" },
-          h("button", { type: "button", onclick: () => this.close() }, "Cancel"),
+          h("button", { type: "button", onclick: () => this.close() }, isRunning ? "Close" : "Cancel"),
           h(
             "button",
             {
@@ -265,7 +266,7 @@ function valueIn({ text, isHex }: Draft): Uint8Array | null {
 function problemOf(value: Uint8Array | null): string {
   if (value === null) return "The value must consist of pairs of hexadecimal digits, such as 00 ff.";
   if (value.length <= editableBytesMax) return "";
-  return `The value has ${sizeText(value.length)}, and the dashboard saves up to ${sizeText(editableBytesMax)}. Use quorate put.`;
+  return `The value has ${value.length.toLocaleString("en")} bytes, and the dashboard saves up to ${editableBytesMax.toLocaleString("en")}. Use quorate put.`;
 }
 
 /** Converts the draft between text and hexadecimal. Returns why that is not possible, or an empty string. */

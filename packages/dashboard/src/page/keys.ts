@@ -68,7 +68,7 @@ export class Keys {
     this.prefix = prefix.slice();
     this.typed = textIn(prefix) ?? "";
     this.shown.clear();
-    this.loadPage();
+    this.loadPage(0);
   }
 
   view(): Child {
@@ -79,8 +79,13 @@ export class Keys {
         "div",
         { class: "head" },
         h("h2", { id: "keys-title" }, "Keys"),
-        h("button", { type: "button", onclick: () => this.editor.create(this.prefix) }, "New key…"),
-        h("button", { type: "button", onclick: () => this.open() }, "Refresh"),
+        this.page.result?.readable.mayChangeAny === true &&
+          h(
+            "button",
+            { key: "new", type: "button", onclick: () => this.editor.create(this.prefix) },
+            "New key…",
+          ),
+        h("button", { key: "refresh", type: "button", onclick: () => this.open() }, "Refresh"),
       ),
       h(
         "form",
@@ -182,7 +187,7 @@ export class Keys {
           "aria-current": isChosen && "true",
           onclick: open,
         },
-        h("span", { class: "name" }, keyText(bytes.subarray(this.prefix.length)) || "(empty name)"),
+        h("span", { class: "name" }, keyText(bytes.subarray(this.prefix.length)) || keyText(bytes)),
         count !== null &&
           h("span", { class: "quiet" }, `${count.toLocaleString("en")} ${count === 1 ? "key" : "keys"}`),
       ),
@@ -206,7 +211,7 @@ export class Keys {
     return [
       h("h3", { class: "key" }, keyText(key)),
       h("p", { class: "quiet" }, facts.join(" · ")),
-      this.changeButtons(found, value.length),
+      this.page.result?.readable.mayChange(key) === true && this.changeButtons(found, value.length),
       h(
         "div",
         { class: "choice", role: "group", "aria-label": "Show the value as" },
@@ -234,7 +239,7 @@ export class Keys {
         h(
           "p",
           { class: "cut" },
-          `These are the first ${sizeText(limit)} of ${sizeText(value.length)}. `,
+          `These are the first ${limit.toLocaleString("en")} of ${value.length.toLocaleString("en")} bytes. `,
           !this.isLong &&
             h(
               "button",
@@ -255,7 +260,7 @@ export class Keys {
     const isTooLarge = valueBytes > editableBytesMax;
     return h(
       "div",
-      { class: "changes" },
+      { key: "changes", class: "changes" },
       h("button", { type: "button", disabled: isTooLarge, onclick: () => this.editor.edit(found) }, "Edit…"),
       h("button", { type: "button", onclick: () => this.editor.delete(found) }, "Delete…"),
       isTooLarge &&
@@ -267,7 +272,8 @@ export class Keys {
     return value.length <= limit;
   }
 
-  private loadPage(): void {
+  /** Lists at least `count` entries if there are so many: by default, as many as are shown. */
+  private loadPage(count = this.page.result?.entries.length ?? 0): void {
     void this.page.load(async () => {
       const readable = await ReadableKeys.load(this.api);
       const [only, other] = readable.starts;
@@ -276,7 +282,11 @@ export class Keys {
         this.typed = textIn(only) ?? "";
       }
       this.isAtStart = false;
-      return this.list(readable, this.prefix, []);
+      const { prefix } = this;
+      let page = await this.list(readable, prefix, []);
+      while (page.next !== null && page.entries.length < count && prefix === this.prefix)
+        page = await this.list(readable, page.next, page.entries);
+      return page;
     });
   }
 

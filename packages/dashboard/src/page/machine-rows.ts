@@ -35,7 +35,7 @@ export function machineList({ machines, hasMore }: Machines): Child {
     "div",
     { key: "Machines", class: "primitives", "data-kind": "Machines" },
     h("h3", {}, "State machines"),
-    rows.length === 0 ? quiet("None under this prefix.") : table(head, rows),
+    rows.length === 0 ? quiet("None under this prefix.") : table("Machines", head, rows),
     hasMore &&
       quiet(`Only the first ${rows.length} are shown. The command quorate machine list has the rest.`),
   );

@@ -3,15 +3,17 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
-import { judge, nameOf, spanText } from "../assessment.ts";
+import { judge, lacksQuorum, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
 import { addressOf, takePortToken } from "./api.ts";
 import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
-import { dismissButton, levelSign } from "./formatting.ts";
+import { dismissButton, levelSign, quorumNotice } from "./formatting.ts";
+import type { KeyEditor } from "./key-editor.ts";
 import { Keys } from "./keys.ts";
 import { Overview } from "./overview.ts";
+import type { ScheduleDialog } from "./schedule-dialog.ts";
 import { Session } from "./session.ts";
 import { Configurations, Leases, Services, searchEvent } from "./tables.ts";
 import { Timelines } from "./timelines.ts";
@@ -21,6 +23,9 @@ const pollMs = 2000;
 const themeName = "quorate-theme";
 const themes = ["auto", "light", "dark"] as const;
 type Theme = (typeof themes)[number];
+
+/** The dialogs that were open when a login ended. */
+type Drafts = { readonly key: KeyEditor["draft"]; readonly schedule: ScheduleDialog["draft"] };
 
 /** The whole page. */
 class Page {
@@ -40,6 +45,11 @@ class Page {
   private place: keyof Page["names"] = "overview";
   private theme: Theme = themes.find((theme) => theme === localStorage.getItem(themeName)) ?? "auto";
   private login = { name: "", password: "", failure: "", isWaiting: false };
+  /** The user whose data the page has last shown; null without authentication. */
+  private user: string | null = null;
+  private drafts: Drafts | null = null;
+  /** Whether the member has rejected the last login. */
+  private hasLoginEnded = false;
   private isDrawing = false;
 
   start(): void {
@@ -77,8 +87,14 @@ class Page {
   private createParts() {
     const { api } = this.session;
     const redraw = (): void => this.redraw();
-    const feed = new Feed(api, redraw, () => {
-      if (api === this.session.api) this.session.logOut();
+    const onNews = (): void => {
+      this.noteUser();
+      this.redraw();
+    };
+    const feed = new Feed(api, onNews, () => {
+      if (api !== this.session.api) return;
+      this.hasLoginEnded = api.authorization !== null;
+      this.session.logOut();
     });
     if (this.session.isLoggedOut) feed.contact = { kind: "login" };
     const actions = new Actions(api, redraw, () => feed.refresh());
@@ -100,11 +116,27 @@ class Page {
     };
   }
 
-  /** Drops all data, and loads what the current user may see. */
+  /** Drops all data, and loads what the current user may see. An open dialog is hidden until the user is known. */
   private startOver(): void {
+    const { keys, coordination } = this.parts;
+    const drafts = { key: keys.editor.draft, schedule: coordination.dialog.draft };
+    if (drafts.key !== null || drafts.schedule !== null) this.drafts = drafts;
     this.parts = this.createParts();
     this.parts.feed.poll();
     this.goTo(this.place);
+  }
+
+  /** Opens the hidden dialog again for the user who had it, and drops it for anyone else. */
+  private noteUser(): void {
+    const { feed, keys, coordination } = this.parts;
+    if (feed.cluster === null) return;
+    if (this.drafts !== null && (this.user === null || this.user === feed.cluster.user)) {
+      keys.editor.draft = this.drafts.key;
+      coordination.dialog.draft = this.drafts.schedule;
+    }
+    this.drafts = null;
+    this.hasLoginEnded = false;
+    this.user = feed.cluster.user;
   }
 
   /** Schedules one redraw for all changes in this event-loop iteration. */
@@ -244,6 +276,10 @@ class Page {
         : h("p", { key: "wait", class: "quiet wait" }, "Querying the members…");
     return [
       isLost && this.lost(silentMs),
+      !isLost &&
+        (this.place === "keys" || this.place === "leases") &&
+        lacksQuorum(cluster) &&
+        quorumNotice(this.place),
       h(
         "div",
         { key: "part", class: isLost ? "stale" : "" },
@@ -302,7 +338,14 @@ class Page {
       "section",
       { key: "login", class: "login", "aria-labelledby": "login-title" },
       h("h1", { id: "login-title" }, "Log in"),
-      h("p", {}, "Authentication is enabled. What you can see depends on your permissions."),
+      h(
+        "p",
+        {},
+        this.hasLoginEnded
+          ? "Your login has ended: it has expired, or users or roles have changed."
+          : "Authentication is enabled. What you can see depends on your permissions.",
+        this.drafts !== null && " Your unsaved change is kept in this tab until you log in again.",
+      ),
       h("p", { class: "quiet" }, this.parts.feed.health),
       h(
         "form",

@@ -171,7 +171,13 @@ export class Overview {
     const highest = Math.max(...cluster.members.map(({ view }) => view?.commit ?? 0));
     const behind = view === null ? null : Math.max(0, highest - view.applied);
     const kind = [
-      view?.lead === id && isCurrent ? "leader" : role === "voter" ? null : awaitsVote ? "catching up" : role,
+      view?.lead === id && isCurrent && leaderOf(cluster) === member
+        ? "leader"
+        : role === "voter"
+          ? null
+          : awaitsVote
+            ? "catching up"
+            : role,
       isIsolatedNow ? "isolated" : null,
       view?.isDiskStalled ? "disk stalled" : null,
       view?.limits.some((limit) => limit.kind === "disk" && limit.isFull) ? "disk full" : null,
@@ -469,6 +475,7 @@ function archive(cluster: ClusterView): Child {
     { key: "archive", class: "archive", "aria-labelledby": "archive-title" },
     h("h2", { id: "archive-title" }, "Archive"),
     table(
+      "archive",
       ["Location", "Encrypted", "Oldest unsaved write", "Archived revision", "Automatic recovery"],
       [[name, cells]],
     ),
@@ -498,7 +505,11 @@ function heaviestClients({ members }: ClusterView): Child {
       "section",
       { key: "clients", "aria-labelledby": "clients-title" },
       h("h2", { id: "clients-title" }, "Heaviest clients"),
-      table(["Connection", "User", "Member", "Work per second", "Memory", "Rejections per second"], rows),
+      table(
+        "clients",
+        ["Connection", "User", "Member", "Work per second", "Memory", "Rejections per second"],
+        rows,
+      ),
       h(
         "p",
         { class: "quiet" },

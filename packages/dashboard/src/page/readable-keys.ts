@@ -1,6 +1,6 @@
 /**
  * The keys that the logged-in user may read. A member rejects a whole request that touches any other key, so the sections
- * narrow their reads to these, and say what is left out.
+ * narrow their reads to these, and say what is left out. They offer changes only for those that the user may also write.
  */
 
 import type { ReadableView } from "../view.ts";
@@ -17,28 +17,26 @@ const firstKey = "\0";
 const unbounded = "\u0100";
 const rangesNamed = 8;
 
-/** The user's read permissions at one moment. */
+/** The user's permissions at one moment. */
 export class ReadableKeys {
   private readonly api: Api;
   private readonly ranges: readonly Range[];
+  private readonly writable: readonly Range[];
 
-  private constructor(api: Api, ranges: readonly Range[]) {
+  private constructor(api: Api, { ranges, writable = null }: ReadableView) {
     this.api = api;
-    this.ranges = ranges;
+    this.ranges = decodeRanges(ranges);
+    this.writable = decodeRanges(writable);
   }
 
   /** @throws ApiError */
   static async load(api: Api): Promise<ReadableKeys> {
-    const { ranges } = await api.get<ReadableView>("/dashboard/readable").catch((error: unknown) => {
+    const view = await api.get<ReadableView>("/dashboard/readable").catch((error: unknown) => {
       // `quorate dashboard` serves its own page, which during an upgrade can be newer than the member.
       if (error instanceof ApiError && error.status === 404) return { ranges: null };
       throw error;
     });
-    const decoded = ranges?.map(({ low, high }) => ({
-      low: atob(low),
-      high: high === null ? unbounded : atob(high),
-    }));
-    return new ReadableKeys(api, decoded ?? [{ low: firstKey, high: unbounded }]);
+    return new ReadableKeys(api, view);
   }
 
   /** The first key of each range. For a permission on a prefix, that is the prefix. */
@@ -48,8 +46,17 @@ export class ReadableKeys {
 
   /** Whether the user may read every key with this prefix. */
   covers(prefix: Uint8Array): boolean {
-    const wanted = rangeOf(prefix, endOfPrefix(prefix));
-    return this.ranges.some(({ low, high }) => low <= wanted.low && wanted.high <= high);
+    return contains(this.ranges, rangeOf(prefix, endOfPrefix(prefix)));
+  }
+
+  /** Whether the user may read and write the keys of `[from, to)`, or the one key `from`. Every change compares first. */
+  mayChange(from: Uint8Array, to: Uint8Array = Uint8Array.of(...from, 0)): boolean {
+    return [this.ranges, this.writable].every((ranges) => contains(ranges, rangeOf(from, to)));
+  }
+
+  /** Whether there is any key that the user may change. */
+  get mayChangeAny(): boolean {
+    return this.writable.some((one) => this.ranges.some(({ low, high }) => low < one.high && one.low < high));
   }
 
   /** Whether the user may read any key with this prefix. */
@@ -118,6 +125,18 @@ export class ReadableKeys {
       }))
       .filter(({ low, high }) => low < high);
   }
+}
+
+function decodeRanges(ranges: ReadableView["ranges"]): readonly Range[] {
+  const decoded = ranges?.map(({ low, high }) => ({
+    low: atob(low),
+    high: high === null ? unbounded : atob(high),
+  }));
+  return decoded ?? [{ low: firstKey, high: unbounded }];
+}
+
+function contains(ranges: readonly Range[], wanted: Range): boolean {
+  return ranges.some(({ low, high }) => low <= wanted.low && wanted.high <= high);
 }
 
 function rangeOf(from: Uint8Array, to: Uint8Array): Range {

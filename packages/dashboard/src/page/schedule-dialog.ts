@@ -61,21 +61,28 @@ export type ScheduleDialogDeps = {
   readonly onAttempt: () => void;
 };
 
-type Draft = ScheduleChange & { when: string; timezone: string; failure: string; isRunning: boolean };
+type Draft = ScheduleChange & {
+  readonly isOrphan: boolean;
+  when: string;
+  timezone: string;
+  failure: string;
+  isRunning: boolean;
+};
 
 /** The dialog, which is closed at first. */
 export class ScheduleDialog {
+  /** Null while the dialog is closed. The page carries it over to the same user's next login. */
+  draft: Draft | null = null;
   private readonly deps: ScheduleDialogDeps;
-  private draft: Draft | null = null;
   private opener: Element | null = null;
 
   constructor(deps: ScheduleDialogDeps) {
     this.deps = deps;
   }
 
-  open(action: ScheduleAction, group: Group, isStored: boolean): void {
+  open(action: ScheduleAction, group: Group, isStored: boolean, isOrphan: boolean): void {
     const { cron = "", timezone = "UTC" } = scheduleOf(group) ?? {};
-    this.draft = { action, group, isStored, when: cron, timezone, failure: "", isRunning: false };
+    this.draft = { action, group, isStored, isOrphan, when: cron, timezone, failure: "", isRunning: false };
     this.opener = document.activeElement;
     this.deps.redraw();
   }
@@ -93,38 +100,50 @@ export class ScheduleDialog {
         onclose: () => this.close(),
       },
       h("h2", { id: "schedule-dialog-title" }, `${verb}: ${nameOfGroup(draft.group)}`),
-      h("p", { class: "effect" }, effect, !draft.isStored && ` ${declared}`),
-      draft.action === "reschedule" && this.timingForm(draft),
-      draft.failure !== "" &&
+      h(
+        "form",
+        {
+          onsubmit: (event) => {
+            event.preventDefault();
+            if (!draft.isRunning) void this.submit(draft);
+          },
+        },
         h(
           "p",
-          { key: "failure", class: "failure", role: "alert" },
-          levelSign("critical"),
-          ` ${draft.failure}`,
+          { class: "effect" },
+          effect,
+          !draft.isStored && ` ${declared}`,
+          draft.isOrphan &&
+            draft.action === "run" &&
+            " No running replica has the job, so it runs only when one does.",
         ),
-      h(
-        "div",
-        { key: "buttons", class: "buttons" },
+        draft.action === "reschedule" && this.timingFields(draft),
+        draft.failure !== "" &&
+          h(
+            "p",
+            { key: "failure", class: "failure", role: "alert" },
+            levelSign("critical"),
+            ` ${draft.failure}`,
+          ),
         h(
-          "button",
-          { type: "button", onclick: () => this.close() },
-          draft.action === "cancel" ? "Close" : "Cancel",
-        ),
-        h(
-          "button",
-          {
-            type: "button",
-            class: "main",
-            disabled: draft.isRunning,
-            onclick: () => void this.submit(draft),
-          },
-          draft.isRunning ? "Working…" : verb,
+          "div",
+          { key: "buttons", class: "buttons" },
+          h(
+            "button",
+            { type: "button", onclick: () => this.close() },
+            draft.action === "cancel" || draft.isRunning ? "Close" : "Cancel",
+          ),
+          h(
+            "button",
+            { type: "submit", class: "main", disabled: draft.isRunning },
+            draft.isRunning ? "Working…" : verb,
+          ),
         ),
       ),
     );
   }
 
-  private timingForm(draft: Draft): Child {
+  private timingFields(draft: Draft): Child {
     const field = (name: "when" | "timezone", label: string): Child =>
       h(
         "label",
@@ -139,16 +158,14 @@ export class ScheduleDialog {
           },
         }),
       );
-    return h(
-      "form",
-      { key: "timing" },
+    return [
       field(
         "when",
         "A cron expression, an interval (@every 90m, @every 7d from 2030-01-07T09:00Z), a date (@at 2030-01-31T12:00Z) or @manual",
       ),
       usesZone(draft.when) && field("timezone", "The time zone of the expression"),
       h("p", { key: "outlook", role: "status" }, draft.failure === "" && outlookOf(draft, this.deps.nowMs())),
-    );
+    ];
   }
 
   private async submit(draft: Draft): Promise<void> {

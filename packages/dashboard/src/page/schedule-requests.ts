@@ -21,10 +21,11 @@ import {
   withPause,
   withRequest,
 } from "@quorate/client/schedule-state";
-import type { Api } from "./api.ts";
+import { type Api, UnknownOutcome } from "./api.ts";
 import { bytesOf, endOfPrefix, toBase64 } from "./bytes.ts";
 import { nameOfGroup, stateOf } from "./coordination-records.ts";
 import { type Group, readGroup } from "./key-groups.ts";
+import type { ReadableKeys } from "./readable-keys.ts";
 
 /** A change that the user has confirmed. */
 export type ScheduleChange = {
@@ -39,17 +40,48 @@ export type ScheduleChange = {
 
 const conflictsMax = 10;
 
+/** Whether the user may change all keys that the action writes. */
+export function mayChangeSchedule(
+  readable: ReadableKeys,
+  change: Pick<ScheduleChange, "action" | "group" | "isStored">,
+): boolean {
+  const { action, group } = change;
+  return action === "remove"
+    ? readable.mayChange(group.path, endOfPrefix(group.path)) && readable.mayChange(finishedKeyOf(change))
+    : readable.mayChange(keyOf(group, scheduleKeys.state));
+}
+
+/** @throws the errors of {@link Api.change} */
+export async function changeSchedule(api: Api, change: ScheduleChange, nowMs: () => number): Promise<void> {
+  const marker = change.action === "remove" ? removalOf(change.isStored).marker : null;
+  const lease =
+    marker && (await api.post<{ readonly ID: string }>("/v3/lease/grant", { TTL: marker.ttlSeconds }));
+  try {
+    await commit(api, change, lease?.ID ?? "0", nowMs);
+  } catch (error) {
+    // A removal that can still take effect needs its lease. If the revocation fails too, the lease expires unused.
+    if (lease !== null && !(error instanceof UnknownOutcome))
+      await api.post("/v3/lease/revoke", { ID: lease.ID }).catch(() => undefined);
+    throw error;
+  }
+}
+
 /**
  * Runs change the record too, so a conflict is retried, as long as the schedule is the one that the user saw.
- * @throws the errors of {@link Api.change}
+ * `markerLease` is for the marker of a removal.
  */
-export async function changeSchedule(api: Api, change: ScheduleChange, nowMs: () => number): Promise<void> {
+async function commit(
+  api: Api,
+  change: ScheduleChange,
+  markerLease: string,
+  nowMs: () => number,
+): Promise<void> {
   for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
     const group = await readGroup(api, change.group);
     const difference = differenceOf(change, group);
     if (difference !== "")
       throw new Error(`${difference} after you opened this dialog; close it, and choose the action again`);
-    const success = await writesOf(api, { ...change, group }, nowMs());
+    const success = writesOf({ ...change, group }, markerLease, nowMs());
     if (success.length === 0) return;
     const compare = comparedKeys.map((name) => ({
       ...{ key: toBase64(keyOf(group, name)), target: "MOD", result: "EQUAL" },
@@ -88,7 +120,7 @@ function openSlots({ active, request }: ScheduleState): readonly number[] {
   return [...active, ...(request?.isClaimed === false ? [request] : [])].map(({ slot }) => slot);
 }
 
-async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promise<readonly object[]> {
+function writesOf(change: ScheduleChange, markerLease: string, nowMs: number): readonly object[] {
   const { action, group, when, timezone } = change;
   const subject = `schedule "${nameOfGroup(group)}"`;
   const stored = group.keys.find(({ rest }) => rest === scheduleKeys.state);
@@ -111,31 +143,35 @@ async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promis
     case "reschedule":
       return put(withReschedule(subject, before, parseTiming(when, timezone, before.timezone, nowMs), nowMs));
     case "remove":
-      return [...(await removal(api, change)), ...remember(change, finishedUntil(before, nowMs))];
+      return [...removal(change, markerLease), ...remember(change, finishedUntil(before, nowMs))];
   }
 }
 
-async function removal(api: Api, { group, isStored }: ScheduleChange): Promise<readonly object[]> {
+function removal({ group, isStored }: ScheduleChange, markerLease: string): readonly object[] {
   const { key, prefix, marker } = removalOf(isStored);
   const claims = keyOf(group, prefix);
   const deletions = [
     { request_delete_range: { key: toBase64(keyOf(group, key)) } },
     { request_delete_range: { key: toBase64(claims), range_end: toBase64(endOfPrefix(claims)) } },
   ];
-  if (marker === null) return deletions;
-  const { ID } = await api.post<{ readonly ID: string }>("/v3/lease/grant", { TTL: marker.ttlSeconds });
-  return [...deletions, putOf(keyOf(group, marker.key), "", ID)];
+  return marker === null ? deletions : [...deletions, putOf(keyOf(group, marker.key), "", markerLease)];
 }
 
 /** Keeps a later schedule with this name from repeating a slot. */
-function remember({ group, isStored }: ScheduleChange, untilMs: number): readonly object[] {
+function remember(change: ScheduleChange, untilMs: number): readonly object[] {
   if (untilMs <= 0) return [];
-  const { path, name } = group;
-  const prefix = path.subarray(0, -`${isStored ? "stored-schedule" : "schedule"}//`.length - name.length);
-  const key = Uint8Array.of(...prefix, ...bytesOf(finishedFolder), ...name);
+  const key = finishedKeyOf(change);
   const text = formatFinished(Math.floor(untilMs));
   const isLater = { key: toBase64(key), target: "VALUE", result: "GREATER", value: toBase64(bytesOf(text)) };
   return [{ request_txn: { compare: [isLater], failure: [putOf(key, text, "0")] } }];
+}
+
+function finishedKeyOf({
+  group: { path, name },
+  isStored,
+}: Pick<ScheduleChange, "group" | "isStored">): Uint8Array {
+  const prefix = path.subarray(0, -`${isStored ? "stored-schedule" : "schedule"}//`.length - name.length);
+  return Uint8Array.of(...prefix, ...bytesOf(finishedFolder), ...name);
 }
 
 function putOf(key: Uint8Array, value: string, lease: string): object {

@@ -4,7 +4,7 @@
 
 import { usesZone } from "@quorate/client/schedule-changes";
 import { spanText } from "../assessment.ts";
-import { candidatesOf, nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
+import { nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";
 import { dayAndTimeText, levelSign, quiet } from "./formatting.ts";
 import type { Group } from "./key-groups.ts";
@@ -16,11 +16,21 @@ const overdueMs = 5000;
 /** The titles of {@link scheduleCells}. */
 export const scheduleHead = ["Next run (local time)", "Running", "Last runs"];
 
-/** `onAction` is called when a button is pressed. */
+/** What a row needs besides the schedule's keys. */
+export type ScheduleRow = {
+  readonly nowMs: number;
+  /** Whether it is known that no running replica has the job. */
+  readonly isOrphan: boolean;
+  /** Whether the user's permissions allow an action. */
+  readonly isPermitted: (action: ScheduleAction) => boolean;
+  /** Called when a button is pressed. */
+  readonly onAction: (action: ScheduleAction) => void;
+};
+
+/** The cells after the schedule's name. */
 export function scheduleCells(
   group: Group,
-  nowMs: number,
-  onAction: (action: ScheduleAction) => void,
+  { nowMs, isOrphan, isPermitted, onAction }: ScheduleRow,
 ): readonly Child[] {
   const schedule = scheduleOf(group);
   if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
@@ -34,7 +44,10 @@ export function scheduleCells(
   const button = (action: ScheduleAction): Child => {
     const { verb } = scheduleActions[action];
     const label = `${verb}: ${nameOfGroup(group)}`;
-    return h("button", { type: "button", "aria-label": label, onclick: () => onAction(action) }, `${verb}…`);
+    return (
+      isPermitted(action) &&
+      h("button", { type: "button", "aria-label": label, onclick: () => onAction(action) }, `${verb}…`)
+    );
   };
   return [
     [
@@ -43,12 +56,11 @@ export function scheduleCells(
       schedule.warning !== null && h("p", {}, levelSign("warning"), ` ${schedule.warning}`),
       handler !== "" &&
         h("p", { class: "quiet" }, `handler ${handler} `, argument !== "" && h("code", {}, argument)),
-      handler === "" &&
-        candidatesOf(group).length === 0 &&
+      isOrphan &&
         h(
           "p",
           { class: "quiet" },
-          "No running replica has the job. If that is on purpose, remove the schedule.",
+          `No running replica has the ${handler === "" ? "job" : "handler"}. If that is on purpose, remove the schedule.`,
         ),
       h(
         "div",
@@ -62,7 +74,7 @@ export function scheduleCells(
     [
       active.map((run) => runView(run, nowMs, run.status !== "running")),
       hasRequest ? h("p", {}, "a requested run is waiting") : active.length === 0 && quiet("none"),
-      (hasRequest || active.length > 0) && h("div", { key: "cancel", class: "steer" }, button("cancel")),
+      schedule.isCancelable && h("div", { key: "cancel", class: "steer" }, button("cancel")),
     ],
     history.length === 0 ? quiet("none") : historyView(history, nowMs),
   ];

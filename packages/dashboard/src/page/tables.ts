@@ -2,16 +2,18 @@
  * The sections that are loaded on demand: leases, services with their instances, and the membership history.
  */
 
+import { roleKey } from "@quorate/registry";
 import { listText, spanText } from "../assessment.ts";
 import type { ConfigurationView } from "../view.ts";
 import { type Api, ApiError } from "./api.ts";
-import { bytesOf, editableText, fromBase64, keyText } from "./bytes.ts";
+import { bytesOf, editableText, endOfPrefix, fromBase64, keyText, toBase64 } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { dateText, levelSign } from "./formatting.ts";
 import { LazyResult } from "./lazy-result.ts";
 import { ReadableKeys } from "./readable-keys.ts";
 
 const leasesShown = 50;
+const rolesShown = 100;
 
 /** The method of a {@link LazyResult}: `reload` is for the periodic update. */
 type Loading = "load" | "reload";
@@ -40,14 +42,13 @@ type Row = readonly [key: string, cells: readonly Child[]];
 
 /** A table with more rows than this has a search field. */
 const unsearchedRowsMax = 10;
-/** The text in each table's search field, by its headings. */
+/** The text in each table's search field, by its ID. */
 const searches = new Map<string, string>();
 /** The event by which a search asks for a redraw. */
 export const searchEvent = "quorate-search";
 
-/** A table whose rows become cards on narrow screens. A long one can be searched. */
-export function table(head: readonly string[], rows: readonly Row[]): Child {
-  const id = head.join();
+/** A table whose rows become cards on narrow screens. A long one can be searched, and `id` keeps its search from all other tables. */
+export function table(id: string, head: readonly string[], rows: readonly Row[]): Child {
   const search = searches.get(id) ?? "";
   const wanted = search.trim().toLowerCase();
   const shown = rows.filter(([, cells]) => wanted === "" || textOf(cells).toLowerCase().includes(wanted));
@@ -144,6 +145,7 @@ export class Leases {
           ? h("p", { class: "quiet" }, "There are no leases.")
           : [
               table(
+                "leases",
                 ["Lease", "Time left", "Keys"],
                 leases.map(({ id, ttl, keys }) => [
                   id,
@@ -201,7 +203,7 @@ type InstanceJson = {
     readonly port?: number;
     readonly tags?: readonly string[];
     readonly meta?: readonly { readonly key: string; readonly value?: string }[];
-    readonly checks?: readonly { readonly id?: string; readonly name?: string; readonly output?: string }[];
+    readonly checks?: readonly { readonly status?: string; readonly output?: string }[];
   };
   readonly owner?: string;
   readonly health?: string;
@@ -209,7 +211,10 @@ type InstanceJson = {
   readonly maintenance?: string;
   readonly draining?: boolean;
   readonly protection?: string;
+  readonly fence?: string;
+  readonly flapping_until_ms?: string;
 };
+type Instance = InstanceJson & { readonly roles: readonly string[] };
 type StandingJson = { readonly standing?: { readonly missing_members?: readonly string[] } };
 type ServicesJson = StandingJson & { readonly services?: readonly ServiceJson[] };
 type Registry = {
@@ -223,7 +228,7 @@ type Registry = {
 export class Services {
   private readonly api: Api;
   private readonly found: LazyResult<Registry>;
-  private readonly instances: LazyResult<readonly InstanceJson[]>;
+  private readonly instances: LazyResult<readonly Instance[]>;
   private namespace = "default";
   private chosen = "";
 
@@ -292,6 +297,7 @@ export class Services {
           h("p", { class: "quiet" }, "No service is registered."),
         services.length > 0 &&
           table(
+            `services ${this.namespace}`,
             ["Service", "Healthy", "Tags"],
             services.map((service) => [service.name, this.service(service)]),
           ),
@@ -306,7 +312,7 @@ export class Services {
                 onmounted: (event) => (event.currentTarget as Element).scrollIntoView({ block: "nearest" }),
               },
               h("h3", {}, `Instances of ${this.chosen}`),
-              instanceTable(instances),
+              instanceTable(`instances ${this.namespace}/${this.chosen}`, instances),
             ),
           ),
       ]),
@@ -364,7 +370,25 @@ export class Services {
   private choose(service: string, how: Loading = "load"): void {
     if (service !== this.chosen) this.instances.clear();
     this.chosen = service;
-    void this.instances[how](async () => (await this.listInstances(this.namespace, service)).instances ?? []);
+    void this.instances[how](() => this.readInstances(this.namespace, service));
+  }
+
+  /** A role is a key whose value is the holder's ID. One from an earlier incarnation is left to expire. */
+  private async readInstances(namespace: string, service: string): Promise<readonly Instance[]> {
+    const start = bytesOf(roleKey(namespace, service, ""));
+    const [{ instances = [] }, { kvs = [] }] = await Promise.all([
+      this.listInstances(namespace, service),
+      ReadableKeys.load(this.api).then((readable) =>
+        readable.read(start, endOfPrefix(start), { limit: rolesShown }),
+      ),
+    ]);
+    return instances.map((instance) => ({
+      ...instance,
+      roles: kvs
+        .filter(({ value }) => value === toBase64(bytesOf(instance.registration.id)))
+        .filter((role) => role.lease === undefined || Number(role.mod_revision) >= Number(instance.fence))
+        .map(({ key }) => keyText(fromBase64(key).subarray(start.length))),
+    }));
   }
 }
 
@@ -383,43 +407,48 @@ function summaryOf(instances: readonly InstanceJson[]): ServiceJson | null {
   };
 }
 
-function instanceTable(instances: readonly InstanceJson[]): Child {
+function instanceTable(tableId: string, instances: readonly Instance[]): Child {
   return table(
+    tableId,
     ["Instance", "State", "Address", "Owner", "Tags and metadata"],
-    instances.map(
-      ({
-        registration,
-        owner = "",
-        health = "",
-        offered = false,
-        maintenance = "",
-        draining = false,
-        protection = "",
-      }) => {
-        const { id, address = "", port = 0, tags = [], meta = [], checks = [] } = registration;
-        const states = [
-          health,
-          maintenance === "" ? "" : `in maintenance: ${maintenance}`,
-          draining ? "draining" : "",
-          protection === "" ? "" : `protected: ${protection}`,
-          ...(health === "passing" ? [] : checks.map(({ output = "" }) => output)),
-        ];
-        const level =
-          !offered || health === "critical" ? "critical" : health === "passing" ? "good" : "warning";
-        const said = [...tags, ...meta.map(({ key, value = "" }) => `${key}=${value}`)];
-        return [
-          id,
+    instances.map((instance) => {
+      const { id, address = "", port = 0, tags = [], meta = [] } = instance.registration;
+      const labels = [...tags, ...meta.map(({ key, value = "" }) => `${key}=${value}`)];
+      return [
+        id,
+        [
           [
             h("span", { class: "unbroken" }, id),
-            [levelSign(level), ` ${states.filter((state) => state !== "").join("; ")}`],
-            h("span", { class: "unbroken" }, `${address}:${port}`),
-            owner || "–",
-            said.join(", ") || "–",
+            instance.roles.map((role) => h("span", { class: "badge leader" }, role)),
           ],
-        ];
-      },
-    ),
+          instanceState(instance),
+          h("span", { class: "unbroken" }, `${address}:${port}`),
+          instance.owner || "–",
+          labels.join(", ") || "–",
+        ],
+      ];
+    }),
   );
+}
+
+/** The health, and then each reason for it. A drain is planned, and no failure. */
+function instanceState(instance: InstanceJson): Child {
+  const { health = "", offered = false, draining = false, maintenance = "", protection = "" } = instance;
+  const words = [
+    !(draining && health === "passing") && health,
+    draining && "draining",
+    Number(instance.flapping_until_ms ?? 0) > 0 && "flapping",
+  ];
+  const failing = (instance.registration.checks ?? []).filter(({ status }) => status !== "passing");
+  const parts = [
+    words.filter(Boolean).join(", "),
+    maintenance !== "" && `in maintenance: ${maintenance}`,
+    protection !== "" && `protected: ${protection}`,
+    ...failing.map(({ output }) => output),
+  ];
+  const isFailing = health === "critical" || !(offered || draining);
+  const level = isFailing ? "critical" : health === "passing" && !draining ? "good" : "warning";
+  return [levelSign(level), ` ${parts.filter(Boolean).join("; ")}`];
 }
 
 /** The membership configurations, latest first. */
@@ -443,6 +472,7 @@ export class Configurations {
       () => this.open(),
       this.found.view((all) =>
         table(
+          "configurations",
           ["Version", "When", "Voters", "Learners", "Requested by", "Log position"],
           all.map(({ version, atMs, by, members, term, index }) => {
             const names = (isVoter: boolean): string =>

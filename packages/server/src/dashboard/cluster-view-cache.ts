@@ -60,19 +60,20 @@ export class ClusterViewCache {
   private clusterView(): Omit<ClusterView, "user" | "mayAdminister"> {
     const { storeMember, clusterId } = this.core;
     const { member, store } = storeMember;
-    const { config, peers } = member.status();
+    const { config, peers, autopilot } = member.status();
     return {
       self: idText(member.id),
       clusterId: clusterId.toString(16),
       nowMs: this.core.wallNow(),
       deadline: issueDeadline(member),
+      ...(autopilot && { autopilot: { voters: autopilot.voters, isPaused: autopilot.isPaused } }),
       voters: [config.voters, config.votersOutgoing]
         .filter((voters) => voters.length > 0)
         .map((voters) => voters.map(idText)),
       members: peers
         .filter(({ id }) => !member.hasDeparted(id))
         .toSorted((one, other) => byName.compare(one.name, other.name) || one.id - other.id)
-        .map(({ id, name, addresses, clientUrls, role, awaitsVote, isIsolated }): KnownMember => {
+        .map(({ id, name, addresses, clientUrls, role, awaitsVote, isIsolated, placement }): KnownMember => {
           const report = this.reports.get(id);
           return {
             id: idText(id),
@@ -82,6 +83,7 @@ export class ClusterViewCache {
             role,
             awaitsVote,
             isIsolated,
+            ...(placement && { leaderPriority: placement.leaderPriority }),
             view: report?.view ?? null,
             ageMs: report === undefined ? null : this.core.clock.now() - report.atMs,
             error: this.errors.get(id) ?? "",

@@ -19,6 +19,7 @@ import {
   closeAfter,
   type HttpRequest,
   type HttpResponse,
+  peerOf,
   RpcCode,
   RpcError,
   respondJson,
@@ -68,6 +69,7 @@ const playgroundPage = lazyPage(() => import("./playground-asset.ts"));
 export class Dashboard {
   private readonly metricSet: MetricSet;
   private readonly credentialsOf: CredentialsReader;
+  private readonly prefixOf: (() => string | undefined) | undefined;
   private readonly history: MemberHistory;
   private attached: Attached | null = null;
   private findings: { readonly atMs: number; readonly found: Promise<readonly FindingView[]> } | null = null;
@@ -79,7 +81,7 @@ export class Dashboard {
     credentialsOf: CredentialsReader,
     prefixOf?: () => string | undefined,
   ) {
-    this.answers.set("coordination", async () => ({ prefix: prefixOf?.() }));
+    this.prefixOf = prefixOf;
     this.history = new MemberHistory(instruments);
     this.metricSet = metricSet;
     this.credentialsOf = credentialsOf;
@@ -141,8 +143,13 @@ export class Dashboard {
   private readonly answers = new Map<string, (scope: RequestScope) => Promise<object>>([
     [
       "cluster",
-      async ({ clusterView, viewer }) => ({ ...visibleTo(viewer, await clusterView.look()), ...viewer }),
+      async ({ clusterView, viewer }) => ({
+        ...visibleTo(viewer, await clusterView.look()),
+        ...viewer,
+        isReplica: this.prefixOf?.() !== undefined,
+      }),
     ],
+    ["coordination", async () => ({ prefix: this.prefixOf?.() })],
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
     ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
@@ -179,7 +186,11 @@ export class Dashboard {
     // The page polls before login, which should not fill the audit log.
     if (credentials === null)
       throw new RpcError(RpcCode.unauthenticated, "authentication is enabled: log in");
-    const scope = { what: `GET ${request.url?.replace(/\?.*/s, "")}`, credentials, peer: peerOf(request) };
+    const scope = {
+      what: `GET ${request.url?.replace(/\?.*/s, "")}`,
+      credentials,
+      peer: peerOf(request.socket),
+    };
     // Login needs a leader, but this member can still check an administrator's password.
     if (credentials.includes(":") && !core.hasLeader) {
       await callers.administer(scope, false, async () => undefined);
@@ -216,7 +227,7 @@ export class Dashboard {
       throw new RpcError(RpcCode.invalidArgument, "this needs content-type: application/json");
     const { core, callers } = this.needMember();
     const credentials = this.credentialsOf(request.headers["authorization"]);
-    const scope = { what: `download a snapshot`, credentials, peer: peerOf(request) };
+    const scope = { what: `download a snapshot`, credentials, peer: peerOf(request.socket) };
     await callers.administer(scope, true, async () => undefined);
     const givenUp = new AbortController();
     response.once("close", () => givenUp.abort());
@@ -277,13 +288,14 @@ function visibleTo<View extends Pick<ClusterView, "members">>(
   return { ...cluster, members };
 }
 
-/** The viewer's own read permissions. */
+/** The viewer's own permissions. */
 function readableKeys({ core, viewer: { user } }: RequestScope): ReadableView {
-  const ranges = user === null ? null : core.access.view.readableRanges(user);
   const encode = (key: Uint8Array): string => Buffer.from(key).toString("base64");
-  return {
-    ranges: ranges?.map(({ low, high }) => ({ low: encode(low), high: high && encode(high) })) ?? null,
+  const rangesOf = (access: "read" | "write"): ReadableView["ranges"] => {
+    const ranges = user === null ? null : core.access.view.permittedRanges(user, access);
+    return ranges?.map(({ low, high }) => ({ low: encode(low), high: high && encode(high) })) ?? null;
   };
+  return { ranges: rangesOf("read"), writable: rangesOf("write") };
 }
 
 /** Returns the history that the page lacks. `after` holds the time of its last sample of each member: `ID:TIME,…`. */
@@ -304,10 +316,6 @@ async function collectHistory({ peers, query }: RequestScope): Promise<ClusterHi
 async function servePage(response: HttpResponse, load: () => Promise<Page>): Promise<void> {
   const { html, headers } = await load();
   respondText(response, 200, html, headers);
-}
-
-function peerOf({ socket }: HttpRequest): string {
-  return `${socket.remoteAddress}:${socket.remotePort}`;
 }
 
 /**

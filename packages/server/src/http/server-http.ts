@@ -9,7 +9,15 @@ import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
 import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
-import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
+import {
+  Gateway,
+  type HttpHandler,
+  type HttpRequest,
+  peerOf,
+  RpcCode,
+  RpcError,
+  respondText,
+} from "@quorate/rpc";
 import { OriginGuard } from "../auth/origin-guard.ts";
 import { BackupMetrics } from "../backups/backup-metrics.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
@@ -270,7 +278,7 @@ function outsideRequestOf({ method, url, headers, socket }: HttpRequest): Outsid
   return {
     what: `${method} ${url?.replace(/\?.*/s, "")}`,
     credentials: credentialsOf(headers.authorization),
-    peer: `${socket.remoteAddress}:${socket.remotePort}`,
+    peer: peerOf(socket),
   };
 }
 

@@ -18,6 +18,7 @@ import { LineLimit } from "../rpc-log.ts";
 import type { Logger } from "../server-log.ts";
 import type { BaseCore } from "./core.ts";
 import { makeCaller } from "./registry-caller.ts";
+import { requesterOf } from "./requester.ts";
 
 /** A request of another API, before authentication. */
 export type OutsideRequest = {
@@ -139,7 +140,7 @@ export class Callers {
     const { access } = this.core;
     if (isChange || access.view.enabled) await access.confirmUsers(isChange && request.endsOutage !== true);
     const context = await this.identifyRoot(request);
-    const by = `${context.identity?.user ?? "client"} at ${request.peer}`;
+    const by = requesterOf({ identity: context.identity, peer: request.peer });
     return isChange ? this.core.audit.administered(request, context, () => run(by)) : run(by);
   }
 

@@ -13,6 +13,7 @@ import type { CallContext, Router } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
 import type { ServerCore } from "./core.ts";
 import { admitPreconditions } from "./precondition-header.ts";
+import { requesterOf } from "./requester.ts";
 
 const peerUrl = /^https?:\/\/((?:\[[0-9a-fA-F:.]+\]|[^\s:/?#@[\]]+):(\d{1,5}))$/;
 const portMax = 65_535;
@@ -84,7 +85,7 @@ async function changeOptions(core: ServerCore, context: CallContext): Promise<Ch
   const header = context.metadata(preconditionsHeader);
   const preconditions =
     header === null ? undefined : await admitPreconditions(core.storeMember.member, header);
-  return { by: `client ${context.peer}`, timeoutMs: timeoutMs ?? core.requestTimeoutMs, preconditions };
+  return { by: requesterOf(context), timeoutMs: timeoutMs ?? core.requestTimeoutMs, preconditions };
 }
 
 /** Converts a member ID to a number. An ID that is too large matches no member. */

@@ -124,10 +124,10 @@ export class Authorizer {
     return grants !== null && this.rangeRefusal(grants, key, rangeEnd, access) === null;
   }
 
-  /** The keys that the user may read, as disjoint ranges in order. Null if that is not restricted. */
-  readableRanges(name: string): readonly KeyRange[] | null {
+  /** The keys that the user may read or write, as disjoint ranges in order. Null if that is not restricted. */
+  permittedRanges(name: string, access: "read" | "write"): readonly KeyRange[] | null {
     const grants = this.auth.grantsOf(name);
-    return !this.enabled || grants?.isRoot === true ? null : (grants?.read.intervals ?? []);
+    return !this.enabled || grants?.isRoot === true ? null : (grants?.[access].intervals ?? []);
   }
 
   /** The check that apply makes. Order: anonymous, revision, permission. */
