@@ -165,6 +165,43 @@ test("the lab partitions network namespaces", {
   assert.ok((run?.measurement?.elections.leaderChanges ?? 0) >= 2);
 });
 
+test("the lab rejects a scenario file with a mistake, or with a part that it cannot inject", async () => {
+  const one = (fault: object) => ({ faults: [{ atMs: 1000, ...fault }] });
+  const path = join(folder, "mistake.json");
+  for (const [fields, remedy] of [
+    [{ expect: { never: ["life kiled"] } }, /expect.never\[0\] .* did you mean life killed\?/],
+    [{ settings: { timing: { electionMinMS: 200 } } }, /did you mean electionMinMs\?/],
+    [one({ kind: "x-link-cut", links: ["a>b", "z>a"] }), /links\[1\] .* no such member/],
+    [one({ kind: "io-fault", errno: "EIO", methods: ["wirte"] }), /did you mean write\?/],
+    [one({ kind: "io-fault", errno: "EIO", methods: ["rename"] }), /has the method rename/],
+    [one({ kind: "pod-kill", losesPower: true }), /has losesPower/],
+    [one({ kind: "stress-cpu", workers: 1, selector: { mode: "x-names", value: ["a"] } }), /has a selector/],
+    [
+      { topology: "ring", settings: { leaseReads: true }, workload: { parameters: { leases: 1 } } },
+      /cannot apply topology, settings.leaseReads, workload.parameters.leases;/,
+    ],
+  ] as const) {
+    writeFileSync(path, JSON.stringify({ name: "seed 7", ...fields }));
+    assert.match((await runRejected("lab", "--scenario", path)).stderr, remedy);
+  }
+});
+
+test("the lab fails a scenario whose faults find only a dead member, whatever its name", async () => {
+  const selector = { mode: "x-names", value: ["c"] };
+  const faults = [
+    { kind: "pod-failure", atMs: 0, selector },
+    { kind: "pod-kill", atMs: 200, selector },
+    { kind: "network-partition", atMs: 200, selector },
+  ];
+  writeFileSync(join(folder, "dead.json"), JSON.stringify({ name: "seed 7", safetyMs: 1500, faults }));
+  const { code, said } = await quorate("lab --scenario dead.json --out dead");
+  assert.equal(code, 6, said);
+  assert.match(
+    said,
+    /fault f2 \(pod-kill\) was not injected.*fault f3 \(network-partition\) was not injected/,
+  );
+});
+
 test("the lab rejects unsupported requests with a remedy", async () => {
   for (const [line, remedy] of [
     ["--scenario fast-clock", /x-clock-drift.* can only be simulated/],

@@ -24,6 +24,7 @@ import {
   type LocalTarget,
   remarksOn,
   runLive,
+  splitApplicable,
   splitCheckable,
   type Target,
 } from "@quorate/stack-sim/lab";
@@ -85,13 +86,14 @@ async function scenariosOf(options: LabOptions): Promise<readonly LabScenario[]>
   const scenarios: LabScenario[] = [];
   for (const source of options.scenario ?? suite)
     for (const read of await loadScenarios(source, makeExperiment())) {
-      // Users cannot remove what only the simulator can check from a built-in scenario.
+      // Users cannot remove what only the simulator can check or apply from a built-in scenario.
       const { checkable, unchecked } = isBuiltIn(source)
         ? splitCheckable(read)
         : { checkable: read, unchecked: [] };
+      const plan = isBuiltIn(source) ? splitApplicable(read.plan).applicable : read.plan;
       scenarios.push({
         ...checkable,
-        plan: { ...read.plan, members: members ?? read.plan.members },
+        plan: { ...plan, members: members ?? plan.members },
         remarks: [...remarksOn(read), ...unchecked.map((text) => `only the simulator checks ${text}`)],
       });
     }

@@ -11,3 +11,4 @@ export { orNull } from "./members/live-member.ts";
 export type { LocalTarget, Target } from "./members/target.ts";
 export { findFaketime, WallClock } from "./members/wall-clock.ts";
 export { Namespaces } from "./network/namespaces.ts";
+export { splitApplicable } from "./simulated-options.ts";

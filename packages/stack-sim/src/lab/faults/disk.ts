@@ -16,6 +16,9 @@ const callsOf: Readonly<Record<string, readonly string[]>> = {
   "sync-directory": ["fsync"],
 };
 
+/** The disk operations that can be made to fail. */
+export const diskMethods: readonly string[] = Object.keys(callsOf);
+
 function injection(fault: DiskFault): string {
   if (fault.kind === "io-fault") return `error=${fault.errno}`;
   if (fault.kind === "x-io-stall") return "delay_enter=86400s";
@@ -32,8 +35,7 @@ export async function beginDiskFault(
   if (pid === null) return () => Promise.resolve();
   if (member.diskFaults > 0)
     throw new LabError("disk faults cannot overlap on real members; end each one before the next begins");
-  const methods =
-    fault.kind === "io-fault" && fault.methods.length > 0 ? fault.methods : Object.keys(callsOf);
+  const methods = fault.kind === "io-fault" && fault.methods.length > 0 ? fault.methods : diskMethods;
   const calls = [...new Set(methods.flatMap((method) => callsOf[method] ?? []))].join(",");
   const rules = ["-e", `trace=${calls}`, "-e", `inject=${calls}:${injection(fault)}`];
   member.diskFaults++;

@@ -33,14 +33,14 @@ type Injection = { readonly whom: string; readonly ends: readonly End[] };
 
 const loadEveryMs = 10;
 
-/** Begins a fault, or resolves with null if it finds no target. @throws LabError */
+/** Begins a fault, or resolves with null if it finds no running target. @throws LabError */
 export async function beginFault(fault: Fault, stage: Stage): Promise<Injection | null> {
   const { cluster, random } = stage;
   const ways = faultyLinks(fault, cluster, random);
   if (ways !== null) {
     const places = ways.pairs.map(([from, to]) => [from.id - 1, to.id - 1] as const);
     const whom = describeLinks(ways.pairs, cluster);
-    return whom === null || cluster.network === null
+    return whom === null || cluster.network === null || !ways.pairs.some((pair) => pair.every(isRunning))
       ? null
       : { whom, ends: [cluster.network.afflict(places, ways.wayFault)] };
   }
@@ -49,16 +49,21 @@ export async function beginFault(fault: Fault, stage: Stage): Promise<Injection 
   if (fault.kind === "stress-memory") return { whom: "all members", ends: [beginStress(1, fault.mebibytes)] };
   if (fault.kind === "x-transfer-leadership") return handOver(stage);
   const members = select(fault.selector, cluster, random).filter(
-    ({ process }) => fault.kind !== "x-event-loop-pause" || process?.pid !== null,
+    (member) => fault.kind !== "x-event-loop-pause" || isRunning(member),
   );
   const whom = describeMembers(members);
-  if (whom === null) return null;
+  if (whom === null || !members.some(isRunning)) return null;
   const begun = await Promise.allSettled(members.map((member) => beginAt(member, fault, stage)));
   const ends = begun.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
   const failed = begun.find((one) => one.status === "rejected");
   if (failed === undefined) return { whom, ends };
   for (const end of ends) await end();
   throw failed.reason;
+}
+
+/** A member that the lab did not start counts as running. */
+function isRunning({ process }: LiveMember): boolean {
+  return process?.pid !== null;
 }
 
 async function beginAt(member: LiveMember, fault: Fault, { cluster, workload }: Stage): Promise<End> {

@@ -10,6 +10,8 @@ import { LabError } from "../lab-error.ts";
 import { splitCheckable } from "../marks.ts";
 import type { Target } from "../members/target.ts";
 import { findFaketime } from "../members/wall-clock.ts";
+import { splitApplicable } from "../simulated-options.ts";
+import { diskMethods } from "./disk.ts";
 
 /** The requirement of each supported fault. */
 const needs: Readonly<
@@ -62,12 +64,21 @@ export function checkRunnable(scenario: Scenario, target: Target): void {
     const obstacle = obstacleTo(fault, target);
     if (obstacle !== null) throw new LabError(`${plan.name}: fault ${fault.id} (${fault.kind}) ${obstacle}`);
   }
+  const { unapplied } = splitApplicable(plan);
+  if (unapplied.length > 0)
+    throw new LabError(
+      `${plan.name}: the lab cannot apply ${unapplied.join(", ")}; remove that (--flag configures the members), or use quorate sim`,
+    );
+  if (target.kind === "remote" && plan.settings["timing"] !== undefined)
+    throw new LabError(`${plan.name}: the lab cannot apply settings.timing to a running cluster; remove it`);
 }
 
 function obstacleTo(fault: Fault, target: Target): string | null {
   const need = needs[fault.kind];
   if (need === undefined) return "can only be simulated; remove it, or use quorate sim";
   if (fault.when !== undefined) return 'waits for a state that only the simulator can observe; remove "when"';
+  const simulated = simulatedPart(fault);
+  if (simulated !== null) return `has ${simulated}; remove that, or use quorate sim`;
   if (need === "client") return null;
   if (target.kind === "remote")
     return "needs access to the members' machines; omit --endpoints, or try --scenario handover";
@@ -83,17 +94,36 @@ function obstacleTo(fault: Fault, target: Target): string | null {
   return null;
 }
 
+/** Describes a field of a supported fault that the lab cannot inject; null if there is none. */
+function simulatedPart(fault: Fault): string | null {
+  switch (fault.kind) {
+    case "pod-kill":
+      return fault.losesPower ? "losesPower, and the lab can only kill a process" : null;
+    case "io-fault": {
+      const method = fault.methods.find((one) => !diskMethods.includes(one));
+      return method === undefined
+        ? null
+        : `the method ${method}, and the lab can fail only ${diskMethods.join(", ")}`;
+    }
+    case "stress-cpu":
+    case "stress-memory":
+      return ["one", "all"].includes(fault.selector.mode)
+        ? null
+        : "a selector, and all members of the lab share one machine";
+    default:
+      return null;
+  }
+}
+
 /** How a live run of the scenario differs from a simulated one, one line for each difference. */
 export function remarksOn({ plan }: Scenario): readonly string[] {
-  const unused = [
-    ...Object.keys(plan.settings).filter((name) => name !== "timing"),
-    ...Object.keys(plan.workload.parameters).filter((name) => name !== "timeoutMs"),
-  ];
-  const losesPower = plan.faults.some((fault) => fault.kind === "pod-kill" && fault.losesPower);
+  const { unapplied } = splitApplicable(plan);
   return [
-    ...(unused.length === 0 ? [] : [`only the simulator uses ${unused.join(", ")}`]),
-    ...(losesPower
-      ? ["power loss is replaced by a kill, so the operating system keeps what the members wrote"]
-      : []),
+    ...(unapplied.length === 0 ? [] : [`only the simulator uses ${unapplied.join(", ")}`]),
+    ...(plan.settings["timing"] === undefined
+      ? []
+      : [
+          "the members derive electionMaxMs from electionMinMs, and send at least five heartbeats in that time",
+        ]),
   ];
 }
