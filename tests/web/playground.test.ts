@@ -136,6 +136,90 @@ describe("the playground", { skip: noChromium }, () => {
     await browser.sees(new RegExp(`1.300 s ${later}`), ".clock");
   });
 
+  test("keeps a tour's captions in a shared file", async () => {
+    await openAnew(`${address}#tour=election`);
+    await browser.sees(/Pause/, ".main");
+    await scrubTo(1.2);
+    await openAnew(await shareAsFile());
+    await browser.sees(/1\.200 s/, ".clock");
+    assert.match(await browser.text(".caption"), /the timers run down[^]*Read more in the manual/);
+    await browser.press(/^Fork/);
+    await browser.sees(/^Based on the tour Election\. Send a write/, ".caption");
+  });
+
+  test("begins a fault once on a double click, so that one click ends it", async () => {
+    const click = (name: string, ...details: number[]) =>
+      browser.evaluate(`{ const found = [...document.querySelectorAll("fieldset button")].find((one) => one.textContent === "${name}");
+        for (const detail of [${details.join()}]) found.dispatchEvent(new MouseEvent("click", { detail })); }`);
+    const faultsAfter = async (seconds: number): Promise<number> => {
+      await scrubTo(seconds);
+      return browser.evaluate('document.querySelectorAll(".chip.on").length');
+    };
+    await openPaused();
+    for (const name of [/^b$/, /^c$/]) await browser.press(name, ".group");
+    await browser.sees(/^c$/, '.group [aria-pressed="true"] ~ [aria-pressed="true"]');
+    for (const [place, [begin, end]] of (
+      [
+        ["Freeze", "Thaw"],
+        ["Isolate", "Reconnect"],
+        ["Slow disk", "Fast disk"],
+        ["a → b", "a ✕ b"],
+        ["Partition", "Heal"],
+        ["Kill", "Restart"],
+      ] as const
+    ).entries()) {
+      // Two presses before the page is drawn again, and the second half of a double click after that.
+      await click(begin, 1, 1);
+      await browser.sees(/✕/, ".chip.on");
+      assert.equal(await faultsAfter(0.9 + 0.1 * place), 1, begin);
+      await click(end, 2);
+      assert.equal(await faultsAfter(0.95 + 0.1 * place), 1, end);
+      await click(end, 1);
+      await browser.sees(/^$/, ".chip.on");
+    }
+    await scrubTo(2);
+    assert.match(await members(), /a: follower/);
+  });
+
+  test("asks before a fork, a tour or a file discards branches, and keeps them if the user declines", async () => {
+    const answer = (isYes: boolean) =>
+      browser.evaluate(
+        `confirm = (text) => { document.title = text; return ${isYes}; }; document.title = ""`,
+      );
+    const branches = async () => (await browser.text(".time")).match(/original|fork at \S+/g);
+    await openPaused();
+    await answer(false);
+    for (const seconds of [0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7]) {
+      await scrubTo(seconds);
+      await browser.press(/^Fork/);
+      await browser.sees(new RegExp(`fork at ${seconds}00 s[^]*${seconds}00 s`), ".time");
+    }
+    const all = await branches();
+    await scrubTo(0.65);
+    for (const [ask, warning] of [
+      [() => browser.press(/^Fork/), /8 branches.*fork at 0.100 s/],
+      [() => browser.press(/^Kill/), /8 branches.*fork at 0.100 s/],
+      [() => browser.press(/^Election/), /discards your actions and forks/],
+      [() => browser.press(/^Free play/), /discards your actions and forks/],
+      [() => openFile("x.json", '{"name":"x"}'), /discards your actions and forks/],
+    ] as const) {
+      await answer(false);
+      await ask();
+      await browser.sees(warning, "title");
+      await scrubTo(0.6);
+      assert.deepEqual([await branches(), await browser.evaluate("location.hash")], [all, "#tour=none"]);
+      await scrubTo(0.65);
+    }
+    await answer(true);
+    await browser.press(/^Fork/);
+    await browser.sees(/original\s*fork at 0.200 s[^]*fork at 0.650 s/, ".time");
+    await browser.press(/^Election/);
+    await browser.sees(/heartbeats reset/, ".caption");
+    await answer(false);
+    await browser.press(/^Minority/);
+    await browser.sees(/one follower are partitioned/, ".caption");
+  });
+
   test("lists each of many equal events, back to the first", async () => {
     await openPaused();
     for (let count = 0; count < 45; count++) await browser.press(/^Write/);

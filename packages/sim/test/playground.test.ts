@@ -25,7 +25,7 @@ const guide = readFileSync(new URL("../../../docs/what-happens-when.md", import.
 for (const tour of tours) {
   const { name, title, plan, captions } = tour;
   test(`the tour ${name} runs as described, shows each caption, and has a section in the manual`, async () => {
-    const player = new Player(() => undefined);
+    const player = new Player(() => undefined, assert.fail);
     await player.open(plan, captions[0]?.atUs ?? 0, tour);
     const shown = new Set([player.caption]);
     for (player.toggle(); player.isPlaying; shown.add(player.caption)) await player.pass(100);

@@ -3,7 +3,6 @@
  */
 
 import { type Attributes, h, type View, valueOf } from "@quorate/dashboard/dom";
-import type { Fault } from "../../index.ts";
 import { describeCuts, faultLabel } from "./event-descriptions.ts";
 import { aheadUs, horizonUs, timeLine } from "./pictures.ts";
 import type { Player } from "./player.ts";
@@ -13,6 +12,14 @@ import { call, named, type UntimedFault } from "./run.ts";
 const speeds = [0.01, 0.02, 0.05, 0.1, 0.25, 1];
 
 export function button(text: string, onclick: () => void, more: Attributes = {}): View {
+  return h("button", { type: "button", onclick, ...more }, text);
+}
+
+/** A button that ignores the second half of a double click, which would undo or repeat the first. */
+function singleButton(text: string, act: () => void, more: Attributes): View {
+  const onclick = (event: Event): void => {
+    if ((event as MouseEvent).detail !== 2) act();
+  };
   return h("button", { type: "button", onclick, ...more }, text);
 }
 
@@ -55,7 +62,7 @@ export function timeControls(player: Player): View {
           ),
         ),
       ),
-      button("Fork", () => player.fork(), {
+      singleButton("Fork", () => player.fork(), {
         title: "Fork the run from here",
         disabled: !run.isOpenAt(atUs),
       }),
@@ -95,25 +102,12 @@ export function memberControls(player: Player): View {
   const { chosen, atUs, run } = player;
   const selector = named(chosen);
   const lasting = { selector, durationMs: null };
-  const plannedOf = ({ id }: FaultSpan): Fault | undefined =>
-    run.plan.faults.find((fault) => fault.id === id);
-  const whom = (span: FaultSpan): readonly string[] => {
-    const meant = plannedOf(span)?.selector;
-    return meant?.mode === "x-names" ? meant.value : span.victims;
-  };
-  const active = run.recording
-    .faultsAt(atUs)
-    .filter((span) => plannedOf(span)?.when === undefined && plannedOf(span)?.durationMs !== 1);
+  const active = run.lastingAt(atUs);
   const toggle = (begin: string, end: string, action: UntimedFault, more: Attributes = {}): View => {
-    const isIt = (span: FaultSpan): boolean => {
-      if (action.kind === "x-link-cut") return span.cuts.join() === action.links.join();
-      if (action.kind === "network-partition") return separates(span, [chosen]);
-      return faultLabel(span.kind) === faultLabel(action.kind) && whom(span).includes(chosen);
-    };
-    const found = active.find(isIt);
-    return found === undefined
-      ? button(begin, () => player.act(action), more)
-      : button(end, () => player.heal(found.id), { ...more, class: "on" });
+    const ids = run.equivalentsAt(atUs, action).map(({ id }) => id);
+    return ids.length === 0
+      ? singleButton(begin, () => player.act(action), more)
+      : singleButton(end, () => player.heal(...ids), { ...more, class: "on", disabled: false });
   };
   const link = (from: string, to: string): View =>
     toggle(
@@ -122,7 +116,9 @@ export function memberControls(player: Player): View {
       { ...lasting, kind: "x-link-cut", links: [`${from}>${to}`] },
       { title: `Block or restore the link from ${from} to ${to}` },
     );
-  const others = run.recording.membersAt(atUs).filter(({ name }) => name !== chosen);
+  const members = run.recording.membersAt(atUs);
+  const others = members.filter(({ name }) => name !== chosen);
+  const isDown = members.some(({ name, state }) => name === chosen && state === "down");
   return h(
     "fieldset",
     { disabled: !run.isOpenAt(atUs) },
@@ -138,7 +134,7 @@ export function memberControls(player: Player): View {
       button("Write", () => player.act(call("write", selector))),
       button("Read", () => player.act(call("read", selector))),
       toggle("Kill", "Restart", { ...lasting, kind: "pod-failure" }),
-      toggle("Freeze", "Thaw", { ...lasting, kind: "x-event-loop-pause" }),
+      toggle("Freeze", "Thaw", { ...lasting, kind: "x-event-loop-pause" }, { disabled: isDown }),
       toggle("Isolate", "Reconnect", { ...lasting, kind: "network-partition", direction: "both" }),
       toggle("Slow disk", "Fast disk", { ...lasting, kind: "io-latency", delayMs: 60, percent: 100 }),
     ),
@@ -153,8 +149,8 @@ export function memberControls(player: Player): View {
         "div",
         { class: "row" },
         active.map((span) => {
-          const text = `${faultLabel(span.kind)} ${span.cuts.length > 0 ? describeCuts(span.cuts) : whom(span).join(" ")}`;
-          return button(`${text} ✕`, () => player.heal(span.id), {
+          const text = `${faultLabel(span.kind)} ${span.cuts.length > 0 ? describeCuts(span.cuts) : run.targetsOf(span).join(" ")}`;
+          return singleButton(`${text} ✕`, () => player.heal(span.id), {
             key: span.id,
             class: "chip on",
             "aria-label": `End: ${text}`,
@@ -162,11 +158,6 @@ export function memberControls(player: Player): View {
         }),
       ),
   );
-}
-
-/** Whether a fault partitions exactly this group from the other members. */
-function separates({ kind, cuts }: FaultSpan, group: readonly string[]): boolean {
-  return kind === "network-partition" && describeCuts(cuts).split(" | ").includes(group.toSorted().join(" "));
 }
 
 function partitionControls(player: Player, active: readonly FaultSpan[]): View {
@@ -179,8 +170,12 @@ function partitionControls(player: Player, active: readonly FaultSpan[]): View {
         ? player.group.filter((one) => one !== name)
         : [...player.group, name],
     });
-  const partition = (): void =>
-    player.act({ kind: "network-partition", direction: "both", selector: named(...group), durationMs: null });
+  const partition: UntimedFault = {
+    kind: "network-partition",
+    direction: "both",
+    selector: named(...group),
+    durationMs: null,
+  };
   return h(
     "div",
     { class: "row group", role: "group", "aria-label": "Partition a group from the other members" },
@@ -191,11 +186,13 @@ function partitionControls(player: Player, active: readonly FaultSpan[]): View {
     h(
       "span",
       { class: "row" },
-      button("Partition", partition, {
+      singleButton("Partition", () => player.act(partition), {
         title: "Separate the group from the other members",
-        disabled: [0, names.length].includes(group.length) || blocking.some((span) => separates(span, group)),
+        disabled:
+          [0, names.length].includes(group.length) ||
+          player.run.equivalentsAt(player.atUs, partition).length > 0,
       }),
-      button("Heal", () => player.heal(...blocking.map(({ id }) => id)), {
+      singleButton("Heal", () => player.heal(...blocking.map(({ id }) => id)), {
         title: "End all partitions, and restore all links",
         disabled: blocking.length === 0,
       }),

@@ -1,9 +1,10 @@
 /**
  * A moment of a run as a URL fragment, which is never sent to a server: `v` the version of the page, `run` the plan with its
- * seed and all user actions (JSON, deflated, base64url), `t` the time in microseconds, `h` the hash of the run up to then.
+ * seed and all user actions (JSON, deflated, base64url), `t` the time in microseconds, `h` the hash of the run up to then,
+ * and `tour` the tour whose captions it shows, if any.
  */
 
-import { type Plan, parseScenarios, type Scenario } from "../../index.ts";
+import { makeExperiment, type Plan, parseScenarios, type Scenario } from "../../index.ts";
 
 /** The contents of a link. */
 export type Shared = {
@@ -11,17 +12,19 @@ export type Shared = {
   readonly plan: Plan;
   readonly atUs: number;
   readonly hash: string;
+  /** The tour's name. */
+  readonly tour: string | null;
 };
 
 /** The largest scenario, in a file or in a link. */
 export const scenarioBytesMax = 1_000_000;
 
-export async function writeLink({ version, plan, atUs, hash }: Shared): Promise<string> {
+export async function writeLink({ version, plan, atUs, hash, tour }: Shared): Promise<string> {
   const packed = await new Response(
     new Blob([JSON.stringify(plan)]).stream().pipeThrough(new CompressionStream("deflate")),
   ).arrayBuffer();
   const text = btoa(Array.from(new Uint8Array(packed), (byte) => String.fromCharCode(byte)).join(""));
-  return `v=${version}&t=${Math.floor(atUs)}&h=${hash}&run=${text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}`;
+  return `v=${version}&t=${Math.floor(atUs)}&h=${hash}${tour === null ? "" : `&tour=${tour}`}&run=${text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}`;
 }
 
 /** @throws Error that describes the problem */
@@ -34,6 +37,7 @@ export async function readLink(fields: URLSearchParams): Promise<Shared> {
     version: fields.get("v") ?? "",
     atUs: Math.max(0, Number(fields.get("t")) || 0),
     hash: fields.get("h") ?? "",
+    tour: fields.get("tour"),
   };
 }
 
@@ -44,7 +48,7 @@ export function firstScenario(text: string): Scenario {
     throw new Error(
       "This page plays only core runs of the key-value store. Use quorate sim --scenario FILE.",
     );
-  return first;
+  return makeExperiment().scenario(first);
 }
 
 async function unpack(packed: string): Promise<string> {

@@ -11,7 +11,7 @@ import { legend, logs, stage } from "./pictures.ts";
 import { Player } from "./player.ts";
 import { countUntil, type EventLine } from "./recording.ts";
 import { share } from "./share.ts";
-import { freePlan, type Tour, tours } from "./tours.ts";
+import { freePlan, type Tour, tourNamed, tours } from "./tours.ts";
 
 /** docs/what-happens-when.md; the build puts it here. */
 declare const guideText: string;
@@ -24,7 +24,7 @@ const meta = (name: string): string | undefined =>
   document.querySelector<HTMLMetaElement>(`meta[name=${name}]`)?.content;
 const version = meta("version") ?? "";
 const mayMove = !matchMedia("(prefers-reduced-motion: reduce)").matches;
-const player = new Player(redraw);
+const player = new Player(redraw, (warning) => confirm(warning));
 const lineViews = new WeakMap<EventLine, View>();
 let isFrameAsked = false;
 let lastFrameMs = 0;
@@ -40,7 +40,7 @@ async function openAddress(): Promise<void> {
   if (location.hash === "" && own !== undefined) return openScenario(decodeURIComponent(own));
   if (seed !== null && !/^\d{1,15}$/.test(seed))
     throw new Error(`${seed.slice(0, 40)} is not a valid seed. Enter a whole number.`);
-  const tour = tours.find(({ name }) => name === fields.get("tour")) ?? null;
+  const tour = tourNamed(fields.get("tour"));
   const plan = seed === null ? (tour?.plan ?? freePlan) : swarmPlan(Number(seed));
   await player.open(plan, tour?.captions[0]?.atUs ?? 200_000, tour);
   player.set({ isPlaying: mayMove });
@@ -48,7 +48,7 @@ async function openAddress(): Promise<void> {
 
 async function openLink(fields: URLSearchParams): Promise<void> {
   const shared = await readLink(fields);
-  await player.open(shared.plan, shared.atUs);
+  await player.open(shared.plan, shared.atUs, tourNamed(shared.tour));
   if (player.run.recording.hashAt(shared.atUs) === shared.hash) return;
   player.set({
     notice: `This run differs from the one that was shared. The link comes from version ${shared.version.slice(0, 8)} of the page, and this is version ${version}.`,
@@ -78,7 +78,7 @@ async function openFile(input: HTMLInputElement): Promise<void> {
       throw new Error("this page reads only JSON; use quorate sim --open for YAML");
     const text = await file.text();
     if (/[\0\ufffd]/.test(text)) throw new Error("it is not UTF-8 text; save it in that encoding");
-    await openScenario(text);
+    if (player.mayOpen()) await openScenario(text);
   } catch (cause) {
     throw new Error(`${file.name}: ${(cause as Error).message}`, { cause });
   } finally {
@@ -88,8 +88,9 @@ async function openFile(input: HTMLInputElement): Promise<void> {
 
 async function shareMoment(): Promise<void> {
   player.set({ isPlaying: false });
-  const { run, atUs } = player;
-  player.set({ notice: await share({ version, plan: run.plan, atUs, hash: run.recording.hashAt(atUs) }) });
+  const { run, atUs, branch } = player;
+  const moment = { version, plan: run.plan, atUs, hash: run.recording.hashAt(atUs) };
+  player.set({ notice: await share({ ...moment, tour: branch.tour?.name ?? null }) });
 }
 
 function attempt(work: Promise<void>): void {
@@ -103,7 +104,7 @@ function top(): Child {
   const link = (name: string, title: string, isCurrent: boolean): View => {
     const href = `#tour=${name}`;
     const again = (): void => {
-      if (location.hash === href) attempt(openAddress());
+      if (location.hash === href && player.mayOpen()) attempt(openAddress());
     };
     return h("a", { href, "aria-current": isCurrent && "page", onclick: again }, title);
   };
@@ -137,10 +138,7 @@ function top(): Child {
 function caption(): Child {
   const { run, notice, caption: told } = player;
   const verdict = player.isAtEnd ? run.verdict : null;
-  const usual =
-    run.plan.name === freePlan.name
-      ? "Send a write, kill the leader or block a link. Drag the timeline back to try something else."
-      : run.plan.name;
+  const usual = `${originOf(run.plan.name)}Send a write, kill the leader or block a link. Drag the timeline back to try something else.`;
   const title = verdict !== null && "invariant" in verdict ? checkerTitles.get(verdict.invariant) : undefined;
   return [
     h("p", {}, told ?? (notice || usual)),
@@ -155,6 +153,13 @@ function caption(): Child {
         describeVerdict(verdict).slice(0, 600),
       ),
   ];
+}
+
+/** Where a run without captions comes from, as the first sentence of its hint. */
+function originOf(name: string): string {
+  if (name === freePlan.name) return "";
+  const tour = tourNamed(name);
+  return tour === null ? `The run "${name}". ` : `Based on the tour ${tour.title}. `;
 }
 
 /** The tour's section of the manual: paragraphs, and commands between fences. */
@@ -232,5 +237,8 @@ addEventListener("keydown", (event) => {
   else return;
   event.preventDefault();
 });
-addEventListener("hashchange", () => attempt(openAddress()));
+addEventListener("hashchange", ({ oldURL }) => {
+  if (player.mayOpen()) attempt(openAddress());
+  else history.replaceState(null, "", oldURL);
+});
 attempt(openAddress());

@@ -28,11 +28,16 @@ export class Player {
   /** Feedback on the user's last action. */
   notice = "";
   private readonly onChange: () => void;
+  private readonly confirm: (warning: string) => boolean;
+  /** Whether the user has acted or forked since the run was opened. */
+  private isChanged = false;
   private queue: Promise<void> = Promise.resolve();
   private waiting = 0;
 
-  constructor(onChange: () => void) {
+  /** `confirm` asks the user before any of their work is discarded. */
+  constructor(onChange: () => void, confirm: (warning: string) => boolean) {
     this.onChange = onChange;
+    this.confirm = confirm;
   }
 
   get run(): Run {
@@ -62,10 +67,16 @@ export class Player {
     this.onChange();
   }
 
+  /** Whether another run may replace this one. Asks the user if they have changed it. */
+  mayOpen(): boolean {
+    return !this.isChanged || this.confirm("Opening another run discards your actions and forks. Continue?");
+  }
+
   /** Starts a new run of a plan, at a given time. */
   open(plan: Plan, atUs: number, tour: Tour | null = null): Promise<void> {
     const branch = { title: "original", run: new Run(plan), tour, atUs: 0 };
     this.branches = [branch];
+    this.isChanged = false;
     this.set({ branch, isPlaying: false, notice: "", chosen: "a", group: [] });
     return this.seek(atUs);
   }
@@ -104,37 +115,53 @@ export class Player {
   }
 
   fork(): void {
-    void this.inTurn(() => this.forkHere());
+    void this.inTurn(async () => {
+      await this.forkHere();
+    });
   }
 
+  /** Does nothing if the fault is already in effect: a button can be pressed again before it is redrawn. */
   act(action: UntimedFault): void {
-    this.meddle((run) => run.act(action));
+    void this.inTurn(async () => {
+      if (action.durationMs === null && this.run.equivalentsAt(this.atUs, action).length > 0) return;
+      await this.meddle((run) => run.act(action));
+    });
   }
 
   heal(...ids: readonly string[]): void {
-    this.meddle(async (run) => {
-      for (const id of ids) await run.heal(id);
+    void this.inTurn(async () => {
+      const lasting = this.run.lastingAt(this.atUs).filter(({ id }) => ids.includes(id));
+      if (lasting.length === 0) return;
+      await this.meddle(async (run) => {
+        for (const { id } of lasting) await run.heal(id);
+      });
     });
   }
 
   /** An action in the past, or on a tour, creates a fork and leaves the original run unchanged. */
-  private meddle(change: (run: Run) => Promise<void>): void {
-    void this.inTurn(async () => {
-      if (!this.run.isOpenAt(this.atUs)) return;
-      if (this.atUs < this.run.reachedUs - 1000 || this.run.verdict !== null || this.branch.tour !== null)
-        await this.forkHere();
-      const { branch } = this;
-      await change(branch.run);
-      branch.atUs = branch.run.reachedUs;
-    });
+  private async meddle(change: (run: Run) => Promise<void>): Promise<void> {
+    if (!this.run.isOpenAt(this.atUs)) return;
+    const needsFork =
+      this.atUs < this.run.reachedUs - 1000 || this.run.verdict !== null || this.branch.tour !== null;
+    if (needsFork && !(await this.forkHere())) return;
+    const { branch } = this;
+    this.isChanged = true;
+    await change(branch.run);
+    branch.atUs = branch.run.reachedUs;
   }
 
-  private async forkHere(): Promise<void> {
+  /** False if the fork would replace the oldest one, and the user declines. */
+  private async forkHere(): Promise<boolean> {
     const { atUs, run, branches } = this;
+    const isFull = branches.length >= branchesMax;
+    const warning = `The page keeps ${branchesMax} branches. A new fork discards the oldest, the ${branches[1]?.title}. Continue?`;
+    if (isFull && !this.confirm(warning)) return false;
     const title = `fork at ${(atUs / 1e6).toFixed(3)} s`;
     this.branch = { title, run: run.forkAt(atUs), tour: null, atUs: 0 };
-    this.branches = [...(branches.length < branchesMax ? branches : branches.toSpliced(1, 1)), this.branch];
+    this.branches = [...(isFull ? branches.toSpliced(1, 1) : branches), this.branch];
+    this.isChanged = true;
     await this.goTo(atUs);
+    return true;
   }
 
   private async goTo(atUs: number): Promise<void> {

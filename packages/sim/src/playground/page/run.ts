@@ -12,7 +12,8 @@ import {
   type Selector,
   Simulation,
 } from "../../index.ts";
-import { Recording } from "./recording.ts";
+import { describeCuts, faultLabel } from "./event-descriptions.ts";
+import { type FaultSpan, Recording } from "./recording.ts";
 
 /** A fault that has no time yet. */
 export type UntimedFault = FaultKind & Pick<Fault, "selector" | "durationMs">;
@@ -63,6 +64,37 @@ export class Run {
     );
   }
 
+  /** The faults in effect at a moment that the user can end. */
+  lastingAt(atUs: number): readonly FaultSpan[] {
+    return this.recording.faultsAt(atUs).filter((span) => {
+      const planned = this.plannedOf(span);
+      return planned?.when === undefined && planned?.durationMs !== 1;
+    });
+  }
+
+  /** Those of them that already do what an action would. */
+  equivalentsAt(atUs: number, action: UntimedFault): readonly FaultSpan[] {
+    const names = action.selector.mode === "x-names" ? action.selector.value : [];
+    return this.lastingAt(atUs).filter((span) => {
+      if (action.kind === "x-link-cut") return span.cuts.join() === action.links.join();
+      if (action.kind === "network-partition") return separates(span, names);
+      return (
+        faultLabel(span.kind) === faultLabel(action.kind) &&
+        this.targetsOf(span).some((name) => names.includes(name))
+      );
+    });
+  }
+
+  /** The names of the members that a fault affects. */
+  targetsOf(span: FaultSpan): readonly string[] {
+    const meant = this.plannedOf(span)?.selector;
+    return meant?.mode === "x-names" ? meant.value : span.victims;
+  }
+
+  private plannedOf({ id }: FaultSpan): Fault | undefined {
+    return this.plan.faults.find((fault) => fault.id === id);
+  }
+
   /** Schedules an action in the next free millisecond, and simulates up to it. */
   async act(action: UntimedFault): Promise<void> {
     const { faults } = this.simulation;
@@ -97,4 +129,9 @@ export class Run {
       .map((fault) => (outlasts(fault) ? { ...fault, durationMs: null } : fault));
     return new Run({ ...this.plan, faults });
   }
+}
+
+/** Whether a fault partitions exactly this group from the other members. */
+function separates({ kind, cuts }: FaultSpan, group: readonly string[]): boolean {
+  return kind === "network-partition" && describeCuts(cuts).split(" | ").includes(group.toSorted().join(" "));
 }

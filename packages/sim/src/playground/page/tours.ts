@@ -17,6 +17,8 @@ export type Tour = {
 /** Five members without clients, with enough latency for their messages to be visible. */
 export const freePlan: Plan = {
   ...{ format: 1, name: "playground", seed: 1, members: 5, topology: "mesh", contract: "safe" },
+  // A user's action may hit nothing.
+  generated: true,
   latency: { minUs: 12_000, meanUs: 15_000 },
   diskUs: { minUs: 3000, meanUs: 4000 },
   settings: { timing: { adaptionMax: 1 } },
@@ -49,6 +51,11 @@ function tour(
     typeof step === "string" ? [{ atUs: atMs * 1000, text: step }] : [],
   );
   return { name, title, plan: { ...freePlan, name, ...more, faults }, captions };
+}
+
+/** The tour of this name; null if there is none. */
+export function tourNamed(name: string | null): Tour | null {
+  return tours.find((one) => one.name === name) ?? null;
 }
 
 /** The first leader with this seed, and one of its followers. */
