@@ -6,6 +6,7 @@
  * link or anchor fails the build.
  */
 
+import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -20,6 +21,7 @@ const generatorDir = join(import.meta.dirname, "generator");
 const stagingDir = join(generatorDir, "tmp");
 const pagesDir = join(stagingDir, "pages");
 const playground = "/playground/index.html";
+
 function run(command: string, args: readonly string[], cwd: string): void {
   execFileSync(command, args, { cwd, stdio: "inherit" });
 }
@@ -39,7 +41,7 @@ function frontMatterOf(page: Page, sidebar: readonly Group[]): string {
   const isDesignNote = sidebar.some(
     ({ collapsed, items }) => collapsed && items.some(({ link }) => link === routeOf(page)),
   );
-  return isDesignNote || page.file === "CHANGELOG.md" ? "---\nsearch: false\n---\n\n" : "";
+  return isDesignNote || page.file.endsWith("CHANGELOG.md") ? "---\nsearch: false\n---\n\n" : "";
 }
 
 function stage({ pages, images }: Site, sidebar: readonly Group[]): void {
@@ -54,7 +56,9 @@ function stage({ pages, images }: Site, sidebar: readonly Group[]): void {
   run(process.execPath, ["packages/sim/scripts/build-playground.ts", playgroundDir], root);
 }
 
-function configOf(sidebar: readonly Group[], base: string): object {
+function configOf({ pages }: Site, sidebar: readonly Group[], base: string): object {
+  const linkTo = (path: string): string =>
+    routeOf(pages.get(path) ?? assert.fail(`${path} is not in the site`));
   const { description } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly description: string;
   };
@@ -80,9 +84,9 @@ function configOf(sidebar: readonly Group[], base: string): object {
     },
     themeConfig: {
       nav: [
-        { text: "API reference", link: "/docs/reference/api" },
+        { text: "API reference", link: linkTo("docs/reference/api.md") },
         { text: "Playground", link: playground },
-        { text: "Changelog", link: "/CHANGELOG" },
+        { text: "Changelog", link: linkTo("CHANGELOG.md") },
       ],
       sidebar: { "/": [{ text: "Overview", link: "/" }, ...sidebar] },
     },
@@ -95,12 +99,19 @@ function buildSite(): void {
     throw new Error(
       `--base must be a path that begins and ends with a slash, such as /quorate/, not "${base}"`,
     );
-  const site = readSite(root);
+  if (base === "/static/" || base === "/playground/")
+    throw new Error(`--base cannot be ${base}, which is a folder of the site itself; choose another path`);
+  const site = readSite(root, base);
   const sidebar = readSidebar(root, site);
   installGenerator();
   stage(site, sidebar);
   const configFile = join(stagingDir, "rspress.config.js");
-  writeFileSync(configFile, `export default ${JSON.stringify(configOf(sidebar, base), null, 2)};\n`);
+  const configLines = [
+    'import { prepareWrapping } from "../wrapping.js";',
+    `const config = ${JSON.stringify(configOf(site, sidebar, base), null, 2)};`,
+    "export default { ...config, markdown: { ...config.markdown, rehypePlugins: [prepareWrapping] } };",
+  ];
+  writeFileSync(configFile, configLines.join("\n"));
   const generator = join(generatorDir, "node_modules/@rspress/core/bin/rspress.js");
   rmSync(outputDir, { recursive: true, force: true });
   run(process.execPath, [generator, "build", "--config", configFile], generatorDir);

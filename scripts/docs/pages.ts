@@ -29,10 +29,10 @@ const imagePattern = /\.(?:svg|webp|png|jpe?g|gif)$/;
 const languages = new Set(["ts", "js", "json", "yaml", "yml", "sh", "css", "proto"]);
 
 /**
- * Reads the site from the repository at `root`.
+ * Reads the site from the repository at `root`. `base` is the path under which it will be served.
  * @throws Error that lists the links to missing files. The generator checks the anchors.
  */
-export function readSite(root: string): Site {
+export function readSite(root: string, base: string): Site {
   const guides = globSync("docs/**/*.md", { cwd: root }).map((path) => path.replaceAll("\\", "/"));
   const paths = new Set(["README.md", ...guides.toSorted()]);
   const pages = new Map<string, Page>();
@@ -48,11 +48,11 @@ export function readSite(root: string): Site {
     }
     if (imagePattern.test(path)) {
       images.add(path);
-      return `./${posix.relative(posix.dirname(document), path)}`;
+      return `./${posix.relative(posix.dirname(fileOf(document, base)), path)}`;
     }
     paths.add(path);
     const anchor = path.endsWith(".md") ? (/#.*/.exec(target)?.[0] ?? "") : "";
-    return `/${fileOf(path)}${anchor}`;
+    return `/${fileOf(path, base)}${anchor}`;
   };
 
   // The set grows while it is iterated.
@@ -60,10 +60,10 @@ export function readSite(root: string): Site {
     if (!path.endsWith(".md")) continue;
     const text = readFileSync(join(root, path), "utf8");
     const markdown = replaceLinks(text, (target) => rewrite(path, target));
-    pages.set(path, { file: fileOf(path), title: titleOf(text) ?? path, markdown });
+    pages.set(path, { file: fileOf(path, base), title: titleOf(text) ?? path, markdown });
   }
   if (deadLinks.length > 0) throw new Error(`these links lead to no file:\n${deadLinks.join("\n")}`);
-  for (const path of paths) if (!pages.has(path)) pages.set(path, sourcePage(root, path, paths));
+  for (const path of paths) if (!pages.has(path)) pages.set(path, sourcePage(root, base, path, paths));
   return { pages, images };
 }
 
@@ -76,18 +76,21 @@ export function resolveLink(root: string, document: string, target: string): str
   return statSync(join(root, path)).isDirectory() && exists(readme) ? readme : path;
 }
 
-function fileOf(path: string): string {
+function fileOf(path: string, base: string): string {
   // Static hosts hide names that begin with a dot, and the generator takes a dot for the start of an extension.
-  if (!path.endsWith(".md")) return `source/${path.replaceAll(".", "-")}.md`;
-  return path.replace(/(^|\/)README\.md$/, "$1index.md");
+  const name = path.endsWith(".md")
+    ? path.replace(/(^|\/)README\.md$/, "$1index.md").slice(0, -".md".length)
+    : `source/${path.replaceAll(".", "-")}`;
+  // The generator adds no base to an address that already begins with it, as /docs/tutorial does with /docs/.
+  return base !== "/" && `/${name}/`.startsWith(base) ? `pages/${name}.md` : `${name}.md`;
 }
 
-function sourcePage(root: string, path: string, linked: ReadonlySet<string>): Page {
+function sourcePage(root: string, base: string, path: string, linked: ReadonlySet<string>): Page {
   const body = statSync(join(root, path)).isDirectory()
-    ? folderTable(root, path, linked)
+    ? folderTable(root, base, path, linked)
     : listing(root, path);
   const settings = "---\nsearch: false\noutline: false\nfooter: false\npageType: doc-wide\n---";
-  return { file: fileOf(path), title: path, markdown: `${settings}\n\n# ${path}\n\n${body}\n` };
+  return { file: fileOf(path, base), title: path, markdown: `${settings}\n\n# ${path}\n\n${body}\n` };
 }
 
 function listing(root: string, path: string): string {
@@ -98,14 +101,14 @@ function listing(root: string, path: string): string {
 }
 
 /** Each file with the first sentence of its header comment. */
-function folderTable(root: string, folder: string, linked: ReadonlySet<string>): string {
+function folderTable(root: string, base: string, folder: string, linked: ReadonlySet<string>): string {
   const rows = readdirSync(join(root, folder), { withFileTypes: true }).map((entry) => {
     const path = posix.join(folder, entry.name);
     const name = `\`${entry.name}${entry.isDirectory() ? "/" : ""}\``;
     const text = entry.isFile() && path.endsWith(".ts") ? readFileSync(join(root, path), "utf8") : "";
     const header = /^\/\*\*(.*?)\*\//s.exec(text)?.[1]?.replaceAll(/\s*\n \*?/g, "") ?? "";
     const summary = (/^.*?\.(?=\s|$)/.exec(header.trim())?.[0] ?? "").replaceAll("|", "\\|");
-    return `| ${linked.has(path) ? `[${name}](/${fileOf(path)})` : name} | ${summary} |`;
+    return `| ${linked.has(path) ? `[${name}](/${fileOf(path, base)})` : name} | ${summary} |`;
   });
   return ["| file | contents |", "|---|---|", ...rows].join("\n");
 }

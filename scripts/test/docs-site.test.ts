@@ -26,7 +26,7 @@ test("links lead to the pages of documents, source files and folders, and code i
     "p/src/main.ts": "/**\n * Starts\n * it. More.\n */\n// ```",
     "unlinked.md": "",
   });
-  const { pages, images } = readSite(root);
+  const { pages, images } = readSite(root, "/");
   assert.deepEqual(
     [...pages.values()].map(({ file }) => file),
     ["index.md", "docs/a.md", "p/index.md", "source/p/src/main-ts.md", "source/p/src.md"],
@@ -40,9 +40,27 @@ test("links lead to the pages of documents, source files and folders, and code i
   assert.match(pages.get("p/src")?.markdown ?? "", /\(\/source\/p\/src\/main-ts\.md\) \| Starts it\. \|/);
 });
 
+test("a page whose address would begin with the base moves, with its links and images", (context) => {
+  const root = repository(context, {
+    "README.md": "[a](docs/a.md)",
+    "docs/a.md": "![](b.svg)",
+    "docs/b.svg": "",
+  });
+  assert.deepEqual(
+    [...readSite(root, "/docs/").pages.values()].map(({ file, markdown }) => [file, markdown]),
+    [
+      ["index.md", "[a](/pages/docs/a.md)"],
+      ["pages/docs/a.md", "![](./../../docs/b.svg)"],
+    ],
+  );
+});
+
 test("links to missing files and out of the repository are errors", (context) => {
   const root = repository(context, { "README.md": "[a](gone.md)", "docs/b.md": "[b](../..) ![](c.png)" });
-  assert.throws(() => readSite(root), /README\.md: gone\.md\ndocs\/b\.md: \.\.\/\.\.\ndocs\/b\.md: c\.png$/);
+  assert.throws(
+    () => readSite(root, "/"),
+    /README\.md: gone\.md\ndocs\/b\.md: \.\.\/\.\.\ndocs\/b\.md: c\.png$/,
+  );
 });
 
 test("the sidebar follows the README's table, and includes guides that the table omits", (context) => {
@@ -59,7 +77,7 @@ test("the sidebar follows the README's table, and includes guides that the table
     "deploy/README.md": "",
   });
   assert.deepEqual(
-    readSidebar(root, readSite(root)).map(({ text, items }) => [
+    readSidebar(root, readSite(root, "/")).map(({ text, items }) => [
       text,
       ...items.map((item) => `${item.text} ${item.link}`),
     ]),
@@ -73,6 +91,6 @@ test("the sidebar follows the README's table, and includes guides that the table
 
 test("this repository's documents make a site with a sidebar", () => {
   const root = resolve(import.meta.dirname, "../..");
-  const links = readSidebar(root, readSite(root)).flatMap(({ items }) => items.map(({ link }) => link));
+  const links = readSidebar(root, readSite(root, "/")).flatMap(({ items }) => items.map(({ link }) => link));
   assert.ok(links.includes("/docs/reference/api"));
 });

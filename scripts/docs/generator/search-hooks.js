@@ -1,9 +1,10 @@
 /**
  * Extends the site's search, in the browser. Rspress lists only the pages that contain the query as one phrase, and has no
  * option for that. This hook appends the pages that contain all its words, in any order, as MiniSearch ranks them.
+ * It also adds `.html` to the address of each result, which Rspress omits and a static server needs.
  */
 
-import { searchIndexHash, withBase } from "@rspress/core/runtime";
+import { normalizeHrefInRuntime, searchIndexHash, withBase } from "@rspress/core/runtime";
 import MiniSearch from "minisearch";
 
 const pagesMax = 20;
@@ -22,6 +23,7 @@ export async function onSearch(query, [{ result }]) {
   const listed = new Set(result.map(({ link }) => link.replace(/#.*/, "")));
   const found = bestSections(await loading, query).filter(({ page }) => !listed.has(page));
   result.push(...found.slice(0, pagesMax).map((section) => suggestionOf(section, query)));
+  for (const suggestion of result) suggestion.link = normalizeHrefInRuntime(suggestion.link);
 }
 
 /** Indexes the text that Rspress has extracted for its own search. */
@@ -38,7 +40,8 @@ async function loadIndex() {
     tokenize: wordsOf,
     searchOptions: { prefix: true, boost: { title: 2, header: 3 } },
   });
-  index.addAll((await response.json()).flatMap(sectionsOf));
+  // In chunks, so that the page accepts typing meanwhile.
+  await index.addAllAsync((await response.json()).flatMap(sectionsOf), { chunkSize: 100 });
   return index;
 }
 
