@@ -264,7 +264,7 @@ test("a failing run is shrunk, and the saved scenario replays the failure", asyn
   const text = writeScenario(scenarioOfFailure(shrunk.plan, shrunk.verdict));
   const [read] = parseScenarios(text);
   assert.ok(read !== undefined);
-  assert.deepEqual(scenario(read).plan, shrunk.plan);
+  assert.deepEqual(scenario(read).plan, { ...shrunk.plan, generated: true });
   assert.deepEqual((await runPlan(scenario(read).plan, run)).verdict, shrunk.verdict);
   // Without the machine it means nothing.
   assert.throws(() => makeExperiment().scenario(read), ScenarioError);

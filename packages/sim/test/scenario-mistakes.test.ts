@@ -10,6 +10,7 @@ import { makeExperiment } from "../src/campaign/experiment.ts";
 import type { Seen } from "../src/observe/observation.ts";
 import { flavourNames } from "../src/plan/flavours/all-flavours.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
+import { firstScenario, readLink, writeLink } from "../src/playground/page/link.ts";
 import { definePlugin } from "../src/plugin/plugin.ts";
 import { scenarioNames } from "../src/scenario/built-in-scenarios.ts";
 import { ScenarioError } from "../src/scenario/field-schemas.ts";
@@ -170,4 +171,18 @@ test("the shrunk failure of a written scenario loads without the members that it
   ) as object;
   assert.deepEqual(load({ ...saved, generated: undefined }), load(saved));
   assert.throws(() => load({ ...saved, generated: false }), /selector.value\[0\]/);
+});
+
+test("the playground rejects a file with a misspelt mark, and replays a link whose fault hits nobody", async () => {
+  const file = JSON.stringify({ name: "mine", expect: { never: ["life kiled"] } });
+  assert.throws(() => firstScenario(file), /did you mean life killed\?/);
+  const [written] = load({ name: "mine", ...one({ kind: "pod-kill", selector: named("c") }) });
+  assert.ok(written !== undefined);
+  const { generated: _, ...earlier } = { ...written.plan, members: 1 };
+  const shared = async (plan: Scenario["plan"]) => {
+    const link = await writeLink({ version: "1", plan, atUs: 0, hash: "", tour: null });
+    return (await readLink(new URLSearchParams(link))).plan;
+  };
+  assert.deepEqual(await shared(earlier), { ...earlier, generated: true });
+  assert.deepEqual(await shared(written.plan), written.plan);
 });

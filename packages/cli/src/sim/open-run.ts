@@ -66,19 +66,20 @@ async function ofScenario(source: string, options: SimOptions): Promise<Scenario
   if (options.flavour !== undefined || options.members !== undefined)
     throw usageError("a scenario defines its own members and faults: omit --members and --flavour");
   const experiment = await loadExperiment({ ...options, scenario: source });
-  const [first] = await loadScenarios(source, experiment);
+  // Its names are checked below, where the error can give the command that loads a plugin.
+  const [first] = await loadScenarios(source, { ...experiment, scenario: (scenario) => scenario });
   if (first === undefined) throw usageError(`${source} has no plan; give values for its parameters`);
   const again = `--scenario ${isReadOnce(source) ? "FILE" : shellWord(source)}${moduleFlags(options)}`;
   checkPlayable(first.plan, options, again);
   try {
     // The page does the same, and has no plugins.
     void new Simulation(first.plan, experiment.run);
+    return experiment.scenario(first);
   } catch (error) {
     throw usageError(
       `${source}: ${errorMessage(error)}; correct the file, or if it needs a plugin, run: ${programName()} sim ${again} --plugin FILE`,
     );
   }
-  return first;
 }
 
 /** `again`: the flags that select the same run. */

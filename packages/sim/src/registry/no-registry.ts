@@ -7,7 +7,9 @@
 export const registryCheckers: readonly never[] = [];
 
 /** Without a registry, a scenario can name none of its faults. */
-export const registryFaultNames: readonly string[] = [];
+export function registryFaultNames(): Readonly<Record<"ofInstances" | "ofMembers", readonly string[]>> {
+  return { ofInstances: [], ofMembers: [] };
+}
 
 /** @throws RangeError always */
 export function makeRegistrySubject(): never {

@@ -4,7 +4,8 @@
  * and `tour` the tour whose captions it shows, if any.
  */
 
-import { makeExperiment, type Plan, parseScenarios, type Scenario } from "../../index.ts";
+import { checkerTitles, type Plan, parseScenarios, type Scenario } from "../../index.ts";
+import { checkRunnerNames } from "../../scenario/runner-names.ts";
 
 /** The contents of a link. */
 export type Shared = {
@@ -29,9 +30,12 @@ export async function writeLink({ version, plan, atUs, hash, tour }: Shared): Pr
 
 /** @throws Error that describes the problem */
 export async function readLink(fields: URLSearchParams): Promise<Shared> {
-  const text = await unpack(fields.get("run") ?? "").catch((cause: unknown) => {
-    throw new Error("This link is truncated or damaged. Copy the whole link and try again.", { cause });
-  });
+  // The links of 0.7.0 and earlier do not say whether their plan was generated.
+  const text = await unpack(fields.get("run") ?? "")
+    .then((json) => JSON.stringify({ generated: true, ...(JSON.parse(json) as object) }))
+    .catch((cause: unknown) => {
+      throw new Error("This link is truncated or damaged. Copy the whole link and try again.", { cause });
+    });
   return {
     plan: firstScenario(text).plan,
     version: fields.get("v") ?? "",
@@ -48,7 +52,8 @@ export function firstScenario(text: string): Scenario {
     throw new Error(
       "This page plays only core runs of the key-value store. Use quorate sim --scenario FILE.",
     );
-  return makeExperiment().scenario(first);
+  checkRunnerNames(first, [...checkerTitles.keys(), "linearizability"], []);
+  return first;
 }
 
 async function unpack(packed: string): Promise<string> {
