@@ -1,13 +1,19 @@
-/** The reports of the simulator and the lab in Chromium. */
+/** The reports of the simulator and the lab, and the verdict in the page of `sim --open`, in Chromium. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { findScenarios, makeExperiment, type RunRecord, recordOf, reportPage, runSeed } from "@quorate/sim";
 import { scratch } from "@quorate/testkit";
+import { program } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
+
+let started: Promise<Browser> | undefined;
+const sharedBrowser = () => (started ??= Browser.start());
+after(async () => (await started)?.stop());
 
 /** The elements that cross the edge of their card or of the screen, unless they scroll inside a box that does not. */
 const overflowing = `(() => {
@@ -21,7 +27,7 @@ const overflowing = `(() => {
 
 test("reports of one run, of a failed campaign and of the lab fit a phone", {
   skip: noChromium,
-}, async (t) => {
+}, async () => {
   const { plan } = findScenarios("leader-lost")?.[0] ?? assert.fail();
   const { run: options, titles } = makeExperiment();
   const run = await runSeed(plan.seed, { ...options, makePlan: () => plan, repeatsEvery: 0, measures: true });
@@ -40,8 +46,7 @@ test("reports of one run, of a failed campaign and of the lab fit a phone", {
     jobs: 1,
     isInterrupted: false,
   };
-  const browser = await Browser.start();
-  t.after(() => browser.stop());
+  const browser = await sharedBrowser();
   for (const [name, records] of Object.entries({
     single: [passed],
     campaign: [passed, failed],
@@ -68,4 +73,38 @@ test("reports of one run, of a failed campaign and of the lab fit a phone", {
       assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), width, name);
     }
   }
+});
+
+test("sim --open shows the scenario's verdict, until the user changes the run", {
+  skip: noChromium,
+}, async () => {
+  const folder = scratch();
+  const path = join(folder, "slow.json");
+  const faults = [
+    { kind: "pod-kill", atMs: 500, selector: { mode: "x-role", value: "follower" } },
+    { kind: "pod-failure", atMs: 800, selector: { mode: "all" } },
+  ];
+  const scenario = { name: "slow", members: 1, safetyMs: 1000, faults, thresholds: { writeP99Ms: 0 } };
+  writeFileSync(path, JSON.stringify(scenario));
+  const address = execFileSync(process.execPath, [program, "sim", "--open", path, "--out", folder]);
+  const browser = await sharedBrowser();
+  const seek = (perMille: number) =>
+    browser.evaluate(
+      `{ const range = document.querySelector("[type=range]"); range.value = ${perMille}; range.dispatchEvent(new Event("input")); }`,
+    );
+  await browser.resize({ width: 1280, height: 860 });
+  await browser.open(address.toString().trim());
+  await browser.sees(/slow/, ".caption");
+  await seek(1000);
+  await browser.sees(/scenario failed.*\(pod-kill\).*above its threshold.*did not recover/, ".violation");
+  assert.doesNotMatch(await browser.text(".caption"), /The run has finished/);
+
+  await browser.open("about:blank");
+  await browser.open(address.toString().trim());
+  await browser.sees(/slow/, ".caption");
+  await seek(200);
+  await browser.sees(/0\.500 s/, ".clock");
+  await browser.press(/^Write/);
+  await seek(1000);
+  await browser.sees(/The run has finished, and every invariant held/, ".caption");
 });

@@ -4,7 +4,7 @@
 
 import { type Child, draw, h, type View } from "@quorate/dashboard/dom";
 import { errorMessage } from "@quorate/foundation";
-import { checkerTitles, describeVerdict, swarmPlan } from "../../index.ts";
+import { swarmPlan } from "../../index.ts";
 import { button, memberControls, timeControls } from "./controls.ts";
 import { firstScenario, readLink, scenarioBytesMax } from "./link.ts";
 import { legend, logs, stage } from "./pictures.ts";
@@ -12,6 +12,7 @@ import { Player } from "./player.ts";
 import { countUntil, type EventLine } from "./recording.ts";
 import { share } from "./share.ts";
 import { freePlan, type Tour, tourNamed, tours } from "./tours.ts";
+import { verdictView } from "./verdict.ts";
 
 /** docs/what-happens-when.md; the build puts it here. */
 declare const guideText: string;
@@ -57,10 +58,12 @@ async function openLink(fields: URLSearchParams): Promise<void> {
 
 /** A scenario opens shortly before its first fault, or at the time of the failure that it records. */
 async function openScenario(text: string): Promise<void> {
-  const { plan, description, expect } = firstScenario(text);
+  const scenario = firstScenario(text);
+  const { plan, description, expect } = scenario;
   const isFailure = expect.verdict !== "pass" || /^(?:violation of|no progress|crash at) /.test(description);
   const firstFaultMs = plan.faults.length === 0 ? 0 : Math.min(...plan.faults.map(({ atMs }) => atMs));
-  await player.open(plan, isFailure ? Number.POSITIVE_INFINITY : Math.max(1, firstFaultMs - 100) * 1000);
+  const atUs = isFailure ? Number.POSITIVE_INFINITY : Math.max(1, firstFaultMs - 100) * 1000;
+  await player.open(plan, atUs, null, scenario);
   if (!isFailure) player.set({ notice: description, isPlaying: mayMove });
   else if (player.run.verdict?.kind === "pass")
     player.set({
@@ -137,21 +140,11 @@ function top(): Child {
 
 function caption(): Child {
   const { run, notice, caption: told } = player;
-  const verdict = player.isAtEnd ? run.verdict : null;
   const usual = `${originOf(run.plan.name)}Send a write, kill the leader or block a link. Drag the timeline back to try something else.`;
-  const title = verdict !== null && "invariant" in verdict ? checkerTitles.get(verdict.invariant) : undefined;
   return [
     h("p", {}, told ?? (notice || usual)),
     told !== undefined && notice !== "" && h("p", {}, notice),
-    verdict?.kind === "pass" && h("p", {}, "The run has finished, and every invariant held."),
-    verdict !== null &&
-      verdict.kind !== "pass" &&
-      h(
-        "p",
-        { class: "violation" },
-        h("b", {}, `Violated: ${title ?? verdict.kind}. `),
-        describeVerdict(verdict).slice(0, 600),
-      ),
+    player.isAtEnd && run.decision !== null && verdictView(run.decision),
   ];
 }
 

@@ -3,7 +3,7 @@
  * queue.
  */
 
-import type { Plan } from "../../index.ts";
+import type { Plan, Scenario } from "../../index.ts";
 import { countUntil, lastUntil } from "./recording.ts";
 import { Run, type UntimedFault } from "./run.ts";
 import { freePlan, type Tour } from "./tours.ts";
@@ -73,8 +73,8 @@ export class Player {
   }
 
   /** Starts a new run of a plan, at a given time. */
-  open(plan: Plan, atUs: number, tour: Tour | null = null): Promise<void> {
-    const branch = { title: "original", run: new Run(plan), tour, atUs: 0 };
+  open(plan: Plan, atUs: number, tour: Tour | null = null, scenario: Scenario | null = null): Promise<void> {
+    const branch = { title: "original", run: new Run(plan, scenario), tour, atUs: 0 };
     this.branches = [branch];
     this.isChanged = false;
     this.set({ branch, isPlaying: false, notice: "", chosen: "a", group: [] });

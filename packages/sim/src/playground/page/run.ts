@@ -3,12 +3,15 @@
  * run. Links and forks contain only the plan.
  */
 
+import { type Decision, decideVerdict } from "../../campaign/final-verdict.ts";
 import {
   allCheckers,
   type Fault,
   type FaultKind,
   type Plan,
+  RunMeter,
   type RunVerdict,
+  type Scenario,
   type Selector,
   Simulation,
 } from "../../index.ts";
@@ -31,15 +34,27 @@ export function call(name: "write" | "read", selector: Selector): UntimedFault {
 export class Run {
   readonly recording: Recording;
   plan: Plan;
-  /** Null while the run is in progress. */
+  /** What the checks found; null while the run is in progress. */
   verdict: RunVerdict | null = null;
+  /** The final verdict; null while the run is in progress. */
+  decision: Decision | null = null;
   private readonly simulation: Simulation;
+  private readonly scenario: Scenario | null;
+  private readonly meter: RunMeter | null = null;
 
-  /** @throws RangeError for a plan that needs a plugin */
-  constructor(plan: Plan) {
+  /**
+   * `scenario`: the source of the plan. Its expectations and thresholds apply unless the user changes the plan.
+   * @throws RangeError for a plan that needs a plugin
+   */
+  constructor(plan: Plan, scenario: Scenario | null = null) {
     this.plan = plan;
     this.simulation = new Simulation(plan, { checkers: allCheckers });
     this.recording = new Recording(this.simulation);
+    this.scenario = scenario;
+    if (scenario === null) return;
+    const { world } = this.simulation;
+    this.meter = new RunMeter(plan, (node) => world.nameOf(node));
+    world.witness.subscribe(this.meter.take);
   }
 
   /** How far it has been simulated. */
@@ -55,6 +70,14 @@ export class Run {
     } catch (error) {
       this.verdict = { kind: "crash", node: "", atUs: this.reachedUs, text: String(error) };
     }
+    if (this.verdict === null) return;
+    this.decision = decideVerdict(
+      {
+        report: this.simulation.report(this.verdict),
+        measurement: this.meter?.finish(this.reachedUs) ?? null,
+      },
+      this.scenario?.plan === this.plan ? this.scenario : null,
+    );
   }
 
   /** Whether something can be done at a moment: here, or in a fork. */
