@@ -61,7 +61,7 @@ test("built-in scenarios: each misspelt key and value is rejected, except free t
         load(document);
         accepted.push(place);
       } catch (error) {
-        assert.ok(error instanceof ScenarioError, `${place}: ${error}`);
+        assert.ok(error instanceof ScenarioError, `${place}: ${String(error)}`);
       }
     }
   }

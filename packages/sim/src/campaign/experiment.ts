@@ -18,8 +18,8 @@ import {
 import { ModuleShapeError } from "../plugin/module-shape.ts";
 import { faultsOf, type SimulationPlugin, withPlugins } from "../plugin/plugin.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "../plugin/simulated-machine.ts";
-import { checkRunnerNames } from "../scenario/runner-names.ts";
 import type { Scenario } from "../scenario/scenario.ts";
+import { checkRunnerNames } from "./runner-names.ts";
 import type { RunOptions } from "./simulation.ts";
 
 /** What is put together. */

@@ -7,9 +7,9 @@ import { machineCheckers } from "../invariants/all-checkers.ts";
 import type { Plan } from "../plan/plan.ts";
 import { makeMachineSubject } from "../plugin/machine-subject.ts";
 import { defineMachineWorkload, simulateTyped } from "../plugin/typed-machine.ts";
-import { checkRunnerNames } from "../scenario/runner-names.ts";
 import type { CampaignOptions } from "./campaign.ts";
 import { type Experiment, makeExperiment } from "./experiment.ts";
+import { checkRunnerNames } from "./runner-names.ts";
 import { Simulation } from "./simulation.ts";
 
 const kind = "typed";

@@ -158,7 +158,7 @@ function isEarlierFailure(document: unknown, name: string, description: string):
   ];
   return (
     fields.every((field) => peek(document, field) !== undefined) &&
-    (name.split(",")[0] === `seed ${peek(document, "seed")}` ||
+    (name.split(",")[0] === `seed ${String(peek(document, "seed"))}` ||
       /^(?:violation of|no progress|crash at) /.test(description))
   );
 }

@@ -76,7 +76,7 @@ function namesIn(fault: Fault): readonly (readonly [field: string, names: readon
 }
 
 /** Faults that take effect at once, whatever their duration. */
-const instantKinds: readonly Fault["kind"][] = [
+const instantKinds = new Set<Fault["kind"]>([
   "pod-kill",
   "pod-failure",
   "x-restart-storm",
@@ -85,7 +85,7 @@ const instantKinds: readonly Fault["kind"][] = [
   "x-membership",
   "x-transfer-leadership",
   "x-custom",
-];
+]);
 
 /** Fields of any kind of fault that disable it with 0 or an empty list. */
 const strengths = ["links", "percent", "byMs", "delayMs", "offsetMs", "ppm"];
@@ -96,7 +96,7 @@ export function findDisabledFault({ faults }: Plan): ScenarioError | null {
     const fields = [
       ...strengths,
       ...(peek(fault, "jitterMs") ? [] : ["latencyMs"]),
-      ...(instantKinds.includes(fault.kind) ? [] : ["durationMs"]),
+      ...(instantKinds.has(fault.kind) ? [] : ["durationMs"]),
     ];
     for (const field of fields) {
       const value = peek(fault, field);

@@ -4,8 +4,8 @@
  * and `tour` the tour whose captions it shows, if any.
  */
 
+import { checkRunnerNames } from "../../campaign/runner-names.ts";
 import { checkerTitles, type Plan, parseScenarios, type Scenario } from "../../index.ts";
-import { checkRunnerNames } from "../../scenario/runner-names.ts";
 
 /** The contents of a link. */
 export type Shared = {

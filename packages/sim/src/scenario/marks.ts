@@ -6,10 +6,10 @@ import type { MemberEvent } from "@quorate/member";
 import type { RaftEvent } from "@quorate/raft";
 import type { RegistryEvent } from "@quorate/registry";
 import type { StoreEvent } from "@quorate/store";
+import type { InstanceEvent, LifecycleEvent, RegistrySeen, Seen } from "../observe/observation.ts";
 import { memberEvents, memberStates, pairMark } from "../plan/pairs.ts";
-import { faultKinds } from "../scenario/fault-schema.ts";
-import { allOf } from "../scenario/field-schemas.ts";
-import type { InstanceEvent, LifecycleEvent, RegistrySeen, Seen } from "./observation.ts";
+import { faultKinds } from "./fault-schema.ts";
+import { allOf } from "./field-schemas.ts";
 
 /** Messages are counted as `sent` and `received`. */
 type RaftMark = Exclude<RaftEvent["kind"], "message-received" | "message-queued">;

@@ -6,13 +6,21 @@
 import { nearest } from "@quorate/foundation";
 import * as v from "valibot";
 import { singleCalls } from "../clients/single-calls.ts";
-import { coreMarks, registryOnlyMarks } from "../observe/marks.ts";
 import type { Plan } from "../plan/plan.ts";
 import { customOf, faultsOf, type SimulationPlugin } from "../plugin/plugin.ts";
 import { registryFaultNames } from "../registry/registry-faults.ts";
 import type { RegistryParameters } from "../registry/registry-subject.ts";
-import { choice, object, parse, ScenarioError, type Schema, suggest, whole } from "./field-schemas.ts";
-import type { Scenario } from "./scenario.ts";
+import {
+  choice,
+  object,
+  parse,
+  ScenarioError,
+  type Schema,
+  suggest,
+  whole,
+} from "../scenario/field-schemas.ts";
+import { coreMarks, registryOnlyMarks } from "../scenario/marks.ts";
+import type { Scenario } from "../scenario/scenario.ts";
 
 const pluginRemedy = "if a plugin defines it, run quorate sim with --plugin FILE";
 
