@@ -81,7 +81,8 @@ test("the dashboard's details", { skip: noChromium, timeout: 300_000 }, async (c
     await sees("Stored schedules", /^(?![^]*No running)[^]*handler mail/);
   });
 
-  await context.test("an empty prefix is the usual one, and the last slash is optional", async () => {
+  await context.test("an empty prefix is the usual one, and the last slash is optional", async (inner) => {
+    inner.after(() => browser.evaluate("localStorage.clear()"));
     const enter = async (prefix: string): Promise<void> => {
       await browser.type("[name=prefix]", prefix);
       await browser.press(/^Show$/);

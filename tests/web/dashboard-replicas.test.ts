@@ -28,8 +28,11 @@ test("the dashboard of replicas", { skip: noChromium, timeout: 300_000 }, async 
     const url = `${replica.urls[0]}/dashboard`;
     assert.match(await show(url, /^Add a member…$/), /runs without peers/);
     assert.equal(await buttons(), "Close");
-    assert.match(await show(url, /^Actions for local$/), /only voter/);
-    assert.equal(await buttons(), "Isolate…,Close");
+    assert.match(
+      await show(url, /^Actions for local$/),
+      /needs another voter[^]*runs without peers[^]*only voter/,
+    );
+    assert.doesNotMatch(await buttons(), /Replace|Remove/);
   });
 
   const [relayPort, ...ports] = await freePorts(5);

@@ -151,7 +151,9 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       })()`);
       await browser.press(/^Create$/, "dialog");
       await until(() => browser.evaluate<boolean>('"release" in window'));
-      const paused = cluster.machines.filter((one) => one !== leader).map((one) => one.pause());
+      const paused = cluster.machines
+        .filter((one) => one !== leader)
+        .map((one) => one.process?.pause() ?? assert.fail());
       const resumeAll = (): void => {
         for (const resume of paused.splice(0)) resume();
       };

@@ -20,7 +20,7 @@ export function adviceAgainst(cluster: ClusterView, action: MemberAction, id = "
   if (action === "remove" && voters.size === 1 && voters.has(id))
     return `${name} is the only voter: without it there is no cluster.`;
   if (autopilot === undefined)
-    return cluster.isReplica === true && (action === "add" || action === "replace")
+    return cluster.isReplica === true && members.length === 1 && (action === "add" || action === "replace")
       ? "This replica runs without peers, so no member can join it. For a cluster, pass peers to join()."
       : "";
   const isManaged = member?.leaderPriority !== undefined;

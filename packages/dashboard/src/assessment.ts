@@ -384,7 +384,8 @@ export function effectOf(
   const isVoter = cluster.voters.some((set) => set.includes(id));
   const isLeader = leaderOf(cluster)?.id === id;
   const before = majorityOf(cluster);
-  const handsOver = isLeader ? `${name} is the leader: another member is elected first. ` : "";
+  const handsOver =
+    isLeader && before.voters > 1 ? `${name} is the leader: another member is elected first. ` : "";
   const { autopilot, members } = cluster;
   const isManaged = members.some((one) => one.id === id && one.leaderPriority !== undefined);
   const hasStandby =

@@ -107,8 +107,9 @@ export class Actions {
     };
     const choices = [
       isLeader &&
-        cluster.members.length > 1 &&
-        choice("transfer", "Transfer leadership", transferLeadership(name), () => this.stepDown(cluster)),
+        choice("transfer", "Transfer leadership", transferLeadership(cluster, id), () =>
+          this.stepDown(cluster),
+        ),
       choice(toggle, isIsolatedNow ? "Reinstate" : "Isolate", effectOf(cluster, toggle, id), () =>
         this.setIsolated(cluster, id, !isIsolatedNow),
       ),
@@ -396,10 +397,7 @@ export class Actions {
   private stepDown(cluster: ClusterView): void {
     const planFor = (leader: string, to: string): Plan => ({
       title: "Transfer leadership",
-      effect:
-        leader === ""
-          ? null
-          : transferLeadership(nameOf(cluster, leader), to === "" ? "" : nameOf(cluster, to)),
+      effect: leader === "" ? null : transferLeadership(cluster, leader, to),
       command:
         to === "" ? "quorate step-down" : `quorate step-down --to ${argumentOf(nameOf(cluster, to), to)}`,
       verb: "Transfer",
@@ -553,8 +551,10 @@ function shownOf(cluster: ClusterView, action?: Parameters<typeof effectOf>[1], 
 }
 
 /** Transfers leadership. An empty successor selects the follower with the longest log. */
-function transferLeadership(name: string, successor = ""): Effect {
-  const next = successor === "" ? "The follower with the longest log" : successor;
+function transferLeadership(cluster: ClusterView, leader: string, successor = ""): Effect {
+  if (cluster.voters.flat().length === 1) return { isDangerous: false, text: "This needs another voter." };
+  const name = nameOf(cluster, leader);
+  const next = successor === "" ? "The follower with the longest log" : nameOf(cluster, successor);
   return {
     isDangerous: false,
     text: `${next} immediately replaces ${name} as the leader. Writes pause for a few milliseconds.`,
