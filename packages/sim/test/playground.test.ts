@@ -7,6 +7,7 @@ import { dashboardPage } from "@quorate/dashboard";
 import { allCheckers, runPlan } from "@quorate/sim";
 import { pageOf, playgroundPage, playgroundWith } from "../src/playground/index.ts";
 import { describeCuts } from "../src/playground/page/event-descriptions.ts";
+import { readLink, writeLink } from "../src/playground/page/link.ts";
 import { Player } from "../src/playground/page/player.ts";
 import { call, named, Run } from "../src/playground/page/run.ts";
 import { freePlan, tours } from "../src/playground/page/tours.ts";
@@ -39,6 +40,17 @@ for (const tour of tours) {
     assert.ok(guide.includes(`\n## ${title}\n`));
   });
 }
+
+test("the link of each tour names the tour, and replays its run", async () => {
+  for (const { name, plan, captions } of tours) {
+    const atUs = captions.at(-1)?.atUs ?? 0;
+    const link = await writeLink({ version: "1", plan, atUs, hash: "", tour: name });
+    const shared = await readLink(new URLSearchParams(link));
+    const [run, replay] = [new Run(plan), new Run(shared.plan)];
+    for (const one of [run, replay]) await one.reach(atUs);
+    assert.deepEqual([shared.tour, replay.recording.hashAt(atUs)], [name, run.recording.hashAt(atUs)]);
+  }
+});
 
 test("blocked links are described by their sides and directions", () => {
   assert.equal(describeCuts(["c>a", "a>c", "b>c", "c>b", "a>c"]), "a b | c");
