@@ -220,7 +220,7 @@ test("a scenario is read as editors save it, and from standard input", async () 
   assert.match(piped.stdout, /^saved: pass, as expected/, piped.stderr);
 });
 
-test("a lab that cannot start leaves no empty report behind", async () => {
+test("a lab that cannot start reports the abort, and leaves no data behind", async () => {
   const [report, out] = [join(folder, "report"), join(folder, "runs")];
   const args = [
     "--scenario",
@@ -233,7 +233,8 @@ test("a lab that cannot start leaves no empty report behind", async () => {
     out,
   ];
   assert.equal((await runRejected("lab", ...args)).code, 1);
-  assert.deepEqual([readdirSync(report), readdirSync(out)], [[], []]);
+  assert.match(readFileSync(join(report, "junit.xml"), "utf8"), /<error message="aborted: .*ENOENT/);
+  assert.deepEqual(readdirSync(out), []);
 });
 
 test("the election study prints percentiles and a histogram", () => {

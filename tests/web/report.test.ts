@@ -94,14 +94,14 @@ test("sim --open shows the scenario's verdict, until the user changes the run", 
     );
   await browser.resize({ width: 1280, height: 860 });
   await browser.open(address.toString().trim());
-  await browser.sees(/slow/, ".caption");
+  await browser.sees(/Pause/, ".time");
   await seek(1000);
   await browser.sees(/scenario failed.*\(pod-kill\).*above its threshold.*did not recover/, ".violation");
   assert.doesNotMatch(await browser.text(".caption"), /The run has finished/);
 
   await browser.open("about:blank");
   await browser.open(address.toString().trim());
-  await browser.sees(/slow/, ".caption");
+  await browser.sees(/Pause/, ".time");
   await seek(200);
   await browser.sees(/0\.500 s/, ".clock");
   await browser.press(/^Write/);
