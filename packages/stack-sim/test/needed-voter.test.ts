@@ -99,3 +99,26 @@ for (const voters of [1, 2])
       deployment.beginOutage();
       assert.ok((await durationOf(deployment, () => deployment.terminate(pod))) < quickMs);
     }));
+
+test("a voter that has waited also waits for a standby that returns with the replaced voter", async () => {
+  for (const laterMs of [0, 25, 50, 100])
+    await simulate(async (deployment) => {
+      deployment.isTemporary = false;
+      deployment.expect = 3;
+      await deployment.start(3);
+      await deployment.start(1);
+      await deployment.settle();
+      // The standby takes the first one's vote, so that one returns as a standby.
+      const [first = assert.fail(), second = assert.fail(), needed = assert.fail()] = deployment.pods;
+      await deployment.terminate(first);
+      await deployment.terminate(second);
+      const closing = deployment.terminate(needed);
+      await deployment.round.sleep(2000);
+      deployment.restart(first, true, true);
+      await deployment.round.sleep(laterMs);
+      deployment.restart(second, true, true);
+      await closing;
+      assert.equal(needed.application.isAlive(), false);
+      await deployment.verify();
+    });
+});

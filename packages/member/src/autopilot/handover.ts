@@ -220,8 +220,8 @@ export class Handover {
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
-    if ((await this.untilOthersHaveDrained()) && this.departure === "permanent")
-      await waitFor(engine, () => !this.mustWait() || null, stepMs);
+    // A standby may have returned meanwhile.
+    if (await this.untilOthersHaveDrained()) await waitFor(engine, () => !this.mustWait() || null, stepMs);
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     const { verdict } = this.response;
     this.isLast = this.departure === "permanent" && verdict === "go";
