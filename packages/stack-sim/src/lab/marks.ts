@@ -5,12 +5,12 @@
 import { Role } from "@quorate/raft";
 import type { Scenario, Seen } from "@quorate/sim";
 
-const lifeMarks = ["life killed", "life ended", "life paused", "life resumed"];
+const lifeMarks = new Set(["life killed", "life ended", "life paused", "life resumed"]);
 
 /** A leader proves these. A failed election is invisible, so the lab cannot rule them out. */
 const electionMarks = ["raft campaign-started", "raft votes-tallied"];
 
-const isObserved = (mark: string): boolean => lifeMarks.includes(mark) || mark.startsWith("fault ");
+const isObserved = (mark: string): boolean => lifeMarks.has(mark) || mark.startsWith("fault ");
 
 /** Splits a scenario into what the lab can check, and the other expectations, such as `expect.never: life wiped`. */
 export function splitCheckable(scenario: Scenario): {
