@@ -89,10 +89,10 @@ async function startCluster(load: Load, compares: boolean): Promise<Awaited<Retu
     Object.keys(peers).map((name) => load({ name, peers, dataDir: join(directory, name) })),
   );
   if (!compares)
-    for (const {
-      running: { member },
-    } of all)
-      [member.proposeOwn, member.beforeStop] = [() => Promise.withResolvers().promise, null];
+    for (const { running } of all) {
+      running.member.proposeOwn = () => Promise.withResolvers().promise;
+      running.member.beforeStop = null;
+    }
   while (!all.some(({ running }) => running.member.isLeader)) await sleep(10);
   return all;
 }

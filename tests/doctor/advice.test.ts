@@ -53,6 +53,7 @@ test("every advised command parses, and has the arguments and flags that it need
     }
     const args = words.map((word, at) => {
       if (words[at - 1] === "--endpoints") return closed;
+      if (words[at - 1] === "voters" && word === "1f") return "5";
       return words[at - 1] === "--until" ? "2026-12-20" : (values[word] ?? word);
     });
     // Nothing listens there, so a valid command gets as far as its connection.

@@ -25,7 +25,7 @@ export function adviceAgainst(cluster: ClusterView, action: MemberAction, id = "
       : "";
   const isManaged = member?.leaderPriority !== undefined;
   const kept = `The autopilot keeps ${autopilot.voters} ${autopilot.voters === 1 ? "voter" : "voters"}`;
-  const moreVoters = `${kept}. For more, run quorate autopilot voters ${autopilot.voters + 1}.`;
+  const moreVoters = `${kept}. For more, run quorate autopilot voters ${autopilot.voters + 1}`;
   switch (action) {
     case "add":
       return `${startAnother} ${moreVoters}`;
