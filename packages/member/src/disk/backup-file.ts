@@ -7,6 +7,8 @@
  *
  * A backup is restored into `state/.trial` before it gets its name. The machine is known to work on that volume, unlike on the backup's,
  * and the member's lock covers it. A start removes what a crash has left.
+ *
+ * The backup itself is the user's file, outside the member's directory, so it does not go through the disk seam.
  */
 
 import { type FileHandle, open } from "node:fs/promises";

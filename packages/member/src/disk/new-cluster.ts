@@ -1,5 +1,6 @@
 /**
- * Makes the data directory of a new one-member cluster of a disk machine: from a survivor's directory, or from a backup.
+ * Makes the data directory of a new one-member cluster of a disk machine: from a survivor's directory, or from a backup. Both are
+ * an operator's input, with files of the user's machine in them, so they are read without the disk seam.
  */
 
 import { cp, open } from "node:fs/promises";
