@@ -34,7 +34,7 @@ const libraries = {
   registry: layer("raft", { isPure: true, isSeamed: true }),
   machine: layer("", { testImports: ["member"], isPure: true }),
   member: layer("raft storage transport machine", { testImports: ["store"], isSeamed: true }),
-  "store-member": layer("budget raft storage transport member store registry", { isSeamed: true }),
+  "store-member": layer("budget raft storage transport member store", { isSeamed: true }),
   "registry-server": layer("budget storage member store registry store-member etcd-api", { isSeamed: true }),
   archive: layer("raft storage transport member store store-member", {
     testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
@@ -49,7 +49,7 @@ const libraries = {
       testImports: ["storage", "transport"],
     },
   ),
-  consul: layer("budget member store registry store-member server", { testImports: ["rpc"] }),
+  consul: layer("budget member store registry registry-server store-member server", { testImports: ["rpc"] }),
   daemon: layer("budget raft storage member store store-member archive rpc server consul"),
   client: layer("etcd-api machine", { testImports: ["daemon"] }),
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),

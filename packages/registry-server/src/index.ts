@@ -2,6 +2,7 @@
  * The public interface of `@quorate/registry-server`. See README.md.
  */
 
+export { asServer } from "./consistent/consistent-namespaces.ts";
 export type { IdMode } from "./namespace-settings.ts";
 export { type QueryMetadata, RegistryApi, type RegistryCaller, registeredFrom } from "./registry-api.ts";
 export { type RegistryCall, type RegistryRouter, routeRegistry } from "./registry-handlers.ts";

@@ -6,7 +6,8 @@
  */
 
 import { deleteRangeRequest, putRequest, rangeRequest } from "@quorate/store";
-import type { StoreCaller, StoreMember } from "@quorate/store-member";
+import type { StoreMember } from "@quorate/store-member";
+import type { StoreCaller } from "./consistent/consistent-namespaces.ts";
 
 /**
  * What a service ID names in Consul's API. `per-host`: one instance for each host that registers it. `unique`: one floating

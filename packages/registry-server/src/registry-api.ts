@@ -24,14 +24,14 @@ import {
   withHiding,
 } from "@quorate/registry";
 import { prefixEnd } from "@quorate/store";
+import type { StoreMember } from "@quorate/store-member";
 import {
   asServer,
   type ConsistentNamespaces,
   NamespaceError,
   type NamespaceMode,
   type StoreCaller,
-  type StoreMember,
-} from "@quorate/store-member";
+} from "./consistent/consistent-namespaces.ts";
 import type { RegistryMeters } from "./meters.ts";
 import {
   type FailingMode,

@@ -12,8 +12,9 @@ import {
   type RegistrySettings,
   registryLimitsDefault,
 } from "@quorate/registry";
-import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
+import type { StoreMember } from "@quorate/store-member";
 import { backupChunks, importBackup } from "./backup.ts";
+import { ConsistentNamespaces } from "./consistent/consistent-namespaces.ts";
 import { type JournalSettings, type OpenJournal, openJournal } from "./journal.ts";
 import type { RegistryMeters } from "./meters.ts";
 import { readSetting } from "./namespace-settings.ts";

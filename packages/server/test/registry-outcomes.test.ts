@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyOf, readRegistration } from "@quorate/registry";
-import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
+import { asServer, type RegistryApi, type RegistryCaller } from "@quorate/registry-server";
 import { AlarmAction, AlarmType } from "@quorate/store";
-import { asServer } from "@quorate/store-member";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 const plain: RegistryCaller = { address: "127.0.0.1", ask: asServer, demand: () => undefined };

@@ -1,11 +1,10 @@
-/** Writes, reads and the registry's copy of the keys while followers are behind. */
+/** Writes and reads while followers are behind. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { deleteRangeRequest, putRequest, rangeRequest, txnRequest } from "@quorate/store";
+import { putRequest, rangeRequest, txnRequest } from "@quorate/store";
 import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf } from "@quorate/testkit/text";
-import { KeyMirror } from "../src/registry/key-mirror.ts";
 
 const patient = { timeoutMs: 20_000 };
 const key = bytesOf("key");
@@ -75,27 +74,4 @@ test("a range and a read-only transaction at a member that lags include every ac
   heal();
   for (const result of await all.run(reads))
     assert.equal(result.ok && result.response.revision, leader.store.revision);
-});
-
-test("the registry's mirror drops a key whose deletion a snapshot has skipped", async () => {
-  const limits = { snapshotEntries: 20, catchUpEntries: 5, catchUpBytes: 200, laggardBytesMax: 400 };
-  const all = await StoreCluster.started({ settings: { limits } });
-  const leader = await all.leader();
-  const [follower = assert.fail()] = all.cluster.followers();
-  await all.put(all.on(follower), "core/gone", "");
-  const shown = new Set<string>();
-  const show = (name: string, kv: unknown): unknown => (kv === null ? shown.delete(name) : shown.add(name));
-  const mirror = new KeyMirror(all.on(follower), follower.clock.attach(follower.gate), "core/", show);
-  assert.deepEqual([...shown], ["core/gone"]);
-  all.cluster.cutOff(follower);
-  await all.run(leader.execute(deleteRangeRequest({ key: bytesOf("core/gone") })));
-  for (let count = 0; count < 60; count++) await all.put(leader, "core/added", "");
-  await all.run(leader.compact(50, false));
-  await all.cluster.advance(1500);
-  await all.run(leader.member.snapshot());
-  await all.cluster.advance(2000);
-  all.cluster.heal();
-  await all.cluster.advance(3000);
-  await all.run(mirror.caughtUp());
-  assert.deepEqual([...shown], ["core/added"]);
 });

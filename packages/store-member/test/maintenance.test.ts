@@ -3,21 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pause } from "@quorate/foundation";
-import {
-  AlarmAction,
-  AlarmType,
-  type KvHash,
-  MemoryBackend,
-  putRequest,
-  rangeRequest,
-  Store,
-  txnRequest,
-} from "@quorate/store";
+import { AlarmType, type KvHash, MemoryBackend, putRequest, Store, txnRequest } from "@quorate/store";
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { bytesOf } from "@quorate/testkit/text";
 import { blame, blameByVote, CorruptionCheck } from "../src/corruption-check.ts";
-import { asServer, type StoreMember } from "../src/index.ts";
+import type { StoreMember } from "../src/index.ts";
 
 const minuteMs = 60_000;
 
@@ -196,20 +187,6 @@ test("the periodic check makes a member with a damaged record report it, and sto
     hosts.map(({ name }) => name),
   );
   await all.put(await all.leader(), "other", "still writable");
-});
-
-test("the server's own calls fail with typed errors, also under the CORRUPT alarm", async () => {
-  const all = await StoreCluster.started();
-  const leader = await all.leader();
-  const read = (revision: number) => {
-    const request = rangeRequest({ key: bytesOf("key"), revision });
-    return all.run(asServer((options) => leader.range(request, "serializable", options)));
-  };
-  await assert.rejects(read(1000), { name: "MemberError", code: "refused", message: /future-revision/ });
-  await all.run(
-    leader.execute({ kind: "alarm", action: AlarmAction.activate, memberId: 1n, alarm: AlarmType.corrupt }),
-  );
-  await assert.rejects(read(0), { name: "StoreError", code: "corrupt" });
 });
 
 test("the hash check after a compaction detects a difference at the compacted revision", async () => {

@@ -17,8 +17,7 @@ import {
   reportedStatusOf,
   routableAddressOf,
 } from "@quorate/registry";
-import type { RegistryCaller } from "@quorate/server";
-import { asServer } from "@quorate/store-member";
+import { asServer, type RegistryCaller } from "@quorate/registry-server";
 import type { CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import { consulIdOf, longIdOf } from "./description.ts";
 import type { RegistryAccess } from "./registrar.ts";

@@ -12,7 +12,7 @@ import {
   splitInstanceKey,
 } from "@quorate/registry";
 import type { KeyValue } from "@quorate/store";
-import type { StoreMember } from "../store-member.ts";
+import type { StoreMember } from "@quorate/store-member";
 import { KeyMirror, textOf } from "./key-mirror.ts";
 
 /** An instance and the lease of its key; 0n: none. */

@@ -8,8 +8,7 @@
 import { pause } from "@quorate/foundation";
 import { definiteError, type MemberClock, nextIteration } from "@quorate/member";
 import { EventType, type KeyValue, prefixEnd, rangeRequest, successorOf } from "@quorate/store";
-import type { StoreMember } from "../store-member.ts";
-import type { OpenWatch } from "../watch-pump.ts";
+import type { OpenWatch, StoreMember } from "@quorate/store-member";
 
 /** Receives a key's current value, or null if it was deleted. */
 export type KeyListener = (key: string, kv: KeyValue | null) => void;

@@ -50,8 +50,7 @@ import {
   type TxnResponse,
   txnRequest,
 } from "@quorate/store";
-import type { StoreCallOptions } from "../auth-calls.ts";
-import type { StoreMember } from "../store-member.ts";
+import type { StoreCallOptions, StoreMember } from "@quorate/store-member";
 import { KeyMirror, textOf } from "./key-mirror.ts";
 import { type LeasedInstance, NamespaceMirror } from "./namespace-mirror.ts";
 
