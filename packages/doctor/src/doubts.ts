@@ -3,7 +3,7 @@
  */
 
 import type { EventKind, LogEvent } from "./event.ts";
-import { countOf, evidenceOf, type LogFinding, listOf, maxOf, spanOf } from "./finding.ts";
+import { countOf, evidenceOf, formatDurationMs, type LogFinding, listOf, maxOf } from "./finding.ts";
 import { reasonOf } from "./findings/elections.ts";
 import { isOngoing, isWaitForNewVoter, unexplainedSilences } from "./findings/open-silences.ts";
 import { Explained } from "./findings/rule.ts";
@@ -161,7 +161,7 @@ function leaderlessDoubts(history: History): readonly Doubt[] {
       reason:
         own.at(-1)?.end === null
           ? `${name} has no leader and reaches no quorum; the logs do not show whether it is partitioned or the others are down`
-          : `${name} had no leader for ${spanOf(maxOf(own, lengthOf))}, and the logs do not show why`,
+          : `${name} had no leader for ${formatDurationMs(maxOf(own, lengthOf))}, and the logs do not show why`,
       evidence: worstLines(
         own.flatMap(({ signs }) => signs),
         otherLinesMax,
@@ -178,7 +178,7 @@ function silenceDoubt(history: History, operations: SpanSet): Doubt | null {
   const [longest] = silences.toSorted((one, other) => lengthOf(other) - lengthOf(one));
   if (longest === undefined) return null;
   const { hearer, silent } = longest;
-  const length = lengthOf(longest) < 1000 ? "for a moment" : `for ${spanOf(lengthOf(longest))}`;
+  const length = lengthOf(longest) < 1000 ? "for a moment" : `for ${formatDurationMs(lengthOf(longest))}`;
   const when = isOngoing(history, longest) ? "where the logs end" : length;
   return {
     reason: `${hearer} could not reach ${silent} ${when}; a restart of ${silent} would look the same as a fault`,
@@ -253,7 +253,7 @@ function latencyDoubt(history: History, operations: SpanSet): Doubt | null {
   if (momentsOf(slow, 1000) < slowMomentsMin && slowestMs < slowRequestMs && !isAllThatIsShown) return null;
   const worst = slow.toSorted((one, other) => other.ms - one.ms);
   return {
-    reason: `${writersOf(slow)} logged ${countOf(slow) === 1 ? "a slow operation" : `${countOf(slow)} slow operations`} (up to ${spanOf(slowestMs)}); the usual cause is a slow disk or too little CPU, here or on the leader, and the logs do not show which`,
+    reason: `${writersOf(slow)} logged ${countOf(slow) === 1 ? "a slow operation" : `${countOf(slow)} slow operations`} (up to ${formatDurationMs(slowestMs)}); the usual cause is a slow disk or too little CPU, here or on the leader, and the logs do not show which`,
     evidence: worstLines(worst, otherLinesMax),
     collect: [
       "iostat -x 1; vmstat 1   # on each machine",
@@ -273,7 +273,7 @@ function orderDoubt({ clockSteps, recreation }: History): Doubt | null {
   const [step] = clockSteps;
   if (step === undefined) return null;
   return {
-    reason: `the times in the log of ${step.member} step back by ${spanOf(step.ms)}: its clock was set, or the log was edited`,
+    reason: `the times in the log of ${step.member} step back by ${formatDurationMs(step.ms)}: its clock was set, or the log was edited`,
     evidence: [evidenceOf(step)],
     collect: [`chronyc tracking   # on ${step.member}`],
   };

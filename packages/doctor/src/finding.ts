@@ -138,8 +138,8 @@ export function mergeRepeats(findings: readonly (LogFinding | null)[]): readonly
   });
 }
 
-/** `40 ms`, `1.5 s`, `12 min`, `3 h`. */
-export function spanOf(ms: number): string {
+/** Formats milliseconds for a reader: `40 ms`, `1.5 s`, `12 min`, `3 h`. */
+export function formatDurationMs(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`;
   if (ms < 100_000) return `${Number((ms / 1000).toFixed(1))} s`;
   return ms < 6_000_000 ? `${Math.round(ms / 60_000)} min` : `${Number((ms / 3_600_000).toFixed(1))} h`;

@@ -3,7 +3,15 @@
  */
 
 import type { LogEvent } from "../event.ts";
-import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf, spanOf } from "../finding.ts";
+import {
+  type Confidence,
+  formatDurationMs,
+  type LogFinding,
+  listOf,
+  makeFinding,
+  maxOf,
+  minOf,
+} from "../finding.ts";
 import type { History, HistoryMember } from "../history/history.ts";
 import { around, endOf, lengthOf, SpansByName } from "../history/spans.ts";
 import { fewestCovering } from "./links.ts";
@@ -38,7 +46,7 @@ export function wrongClock(history: History): readonly (LogFinding | null)[] {
     );
     const witnesses = new Set(own.map((report) => report.member));
     const confidence = witnesses.size > 1 || own.some(({ peer }) => peer === "") ? "high" : "medium";
-    const title = `the clock of ${name} ${steps.length > 0 ? "jumped" : "is off"} by ${spanOf(offsetMs)}`;
+    const title = `the clock of ${name} ${steps.length > 0 ? "jumped" : "is off"} by ${formatDurationMs(offsetMs)}`;
     return clockFinding(
       title,
       [name],
@@ -48,7 +56,7 @@ export function wrongClock(history: History): readonly (LogFinding | null)[] {
   });
   if (!isOneLink) return named;
   const own = about(suspects[0] ?? "");
-  const title = `the clocks of ${listOf(suspects)} differ by ${spanOf(maxOf(own, ({ ms }) => Math.abs(ms)))}; these logs do not show which is right`;
+  const title = `the clocks of ${listOf(suspects)} differ by ${formatDurationMs(maxOf(own, ({ ms }) => Math.abs(ms)))}; these logs do not show which is right`;
   return [...named, clockFinding(title, suspects, "medium", own)];
 }
 

@@ -3,7 +3,14 @@
  */
 
 import type { LogEvent } from "../event.ts";
-import { andAgain, type LogFinding, listOf, makeFinding, mergeRepeats, spanOf } from "../finding.ts";
+import {
+  andAgain,
+  formatDurationMs,
+  type LogFinding,
+  listOf,
+  makeFinding,
+  mergeRepeats,
+} from "../finding.ts";
 import type { History } from "../history/history.ts";
 import type { LeaderChange } from "../history/leadership.ts";
 import { around, eventsIn, firstIn, firstWhere, groupsWithin } from "../history/spans.ts";
@@ -107,7 +114,7 @@ export function oldLeader(history: History): readonly (LogFinding | null)[] {
     return makeFinding("old-leader", {
       severity: "info",
       confidence: "high",
-      title: `${old.member} considered itself the leader for ${spanOf(overlapMs)} after ${next.member} was elected`,
+      title: `${old.member} considered itself the leader for ${formatDurationMs(overlapMs)} after ${next.member} was elected`,
       members: [old.member],
       cause: `this is normal after a partition or a pause: the terms differ (${old.term} and ${next.term}), and without a majority the old leader could not commit anything`,
       remedy: ["nothing: it stepped down by itself"],

@@ -6,13 +6,13 @@
 import type { ConnectionError } from "@quorate/foundation";
 import {
   countOf,
+  formatDurationMs,
   type LogFinding,
   listOf,
   makeFinding,
   maxOf,
   mergeRepeats,
   minOf,
-  spanOf,
 } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { isLostContact, lastContactOf, type Silence } from "../history/silences.ts";
@@ -135,7 +135,7 @@ function linkFinding(history: History, episode: readonly Silence[]): LogFinding 
   );
   const duration = episode.some((silence) => isOngoing(history, silence))
     ? "until the logs end"
-    : `for ${spanOf(toMs - fromMs)}`;
+    : `for ${formatDurationMs(toMs - fromMs)}`;
   const errors = new Set(episode.flatMap((silence) => [...silence.errors]));
   return makeFinding(isOneWay ? "one-way-link" : "cut-off", {
     severity: "warning",

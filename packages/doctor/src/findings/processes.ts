@@ -3,7 +3,16 @@
  */
 
 import type { LogEvent } from "../event.ts";
-import { andAgain, countOf, type LogFinding, listOf, makeFinding, maxOf, minOf, spanOf } from "../finding.ts";
+import {
+  andAgain,
+  countOf,
+  formatDurationMs,
+  type LogFinding,
+  listOf,
+  makeFinding,
+  maxOf,
+  minOf,
+} from "../finding.ts";
 import type { History } from "../history/history.ts";
 import type { Incarnation } from "../history/incarnations.ts";
 import type { Silence } from "../history/silences.ts";
@@ -186,7 +195,7 @@ export function repeatedlyStopped(history: History): readonly (LogFinding | null
     return makeFinding("restart-loop", {
       severity: "warning",
       confidence: "medium",
-      title: `${name} was shut down and restarted ${stops.length} times within ${spanOf(lengthMs)}`,
+      title: `${name} was shut down and restarted ${stops.length} times within ${formatDurationMs(lengthMs)}`,
       members: [name],
       cause:
         "something keeps sending it a signal to stop: a failing liveness probe, a watchdog or a deployment tool",
@@ -248,7 +257,7 @@ export function stalledMember(history: History): readonly (LogFinding | null)[] 
       return makeFinding("held-up", {
         severity: "warning",
         confidence: isReported ? "high" : "medium",
-        title: `the process of ${name} stalled for ${isReported ? "" : "at least "}${spanOf(maxOf(pauses, lengthOf))}${andAgain(times - 1)}`,
+        title: `the process of ${name} stalled for ${isReported ? "" : "at least "}${formatDurationMs(maxOf(pauses, lengthOf))}${andAgain(times - 1)}`,
         members: [name],
         cause:
           "it was paused (SIGSTOP, a debugger, a migrated or suspended virtual machine), swapped out, starved of CPU or blocked by its disk",
@@ -291,7 +300,7 @@ export function restartedTogether(history: History): readonly (LogFinding | null
     makeFinding("restarted-together", {
       severity: "warning",
       confidence: "high",
-      title: `${listOf(names)} all restarted within ${spanOf(lengthMs)}${andAgain(waves.length - 1)}`,
+      title: `${listOf(names)} all restarted within ${formatDurationMs(lengthMs)}${andAgain(waves.length - 1)}`,
       members: names,
       cause:
         "an upgrade, a timer or a power failure hit all members at once, so the cluster had no quorum meanwhile",

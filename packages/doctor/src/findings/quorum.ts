@@ -2,7 +2,7 @@
  * The rule about a lost quorum.
  */
 
-import { type LogFinding, listOf, makeFinding, mergeRepeats, spanOf } from "../finding.ts";
+import { formatDurationMs, type LogFinding, listOf, makeFinding, mergeRepeats } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import type { Vacancy } from "../history/leadership.ts";
 import type { Silence } from "../history/silences.ts";
@@ -104,7 +104,7 @@ function outageFinding(history: History, outage: Outage, ongoing: readonly Silen
   const needed = `${Math.floor(size / 2) + 1} of ${size} voters are needed`;
   const title = outage.isOngoing
     ? `${isSeen ? "there is" : `${vacancy.member} has`} no quorum: ${listOf(lost)} cannot be reached, and ${needed}`
-    : `${isSeen ? "there was" : `${vacancy.member} had`} no quorum for ${spanOf(lengthOf(vacancy))}: ${listOf(lost)} could not be reached, and ${needed}`;
+    : `${isSeen ? "there was" : `${vacancy.member} had`} no quorum for ${formatDurationMs(lengthOf(vacancy))}: ${listOf(lost)} could not be reached, and ${needed}`;
   const guide =
     history.product === "etcd" ? "etcd's disaster recovery guide" : '"Lost majority" in docs/operations.md';
   return makeFinding("no-quorum", {

@@ -4,7 +4,15 @@
 
 import { shellWord } from "@quorate/foundation";
 import type { EventKind, LogEvent } from "../event.ts";
-import { countOf, type LogFinding, listOf, makeFinding, maxOf, mergeRepeats, spanOf } from "../finding.ts";
+import {
+  countOf,
+  formatDurationMs,
+  type LogFinding,
+  listOf,
+  makeFinding,
+  maxOf,
+  mergeRepeats,
+} from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { around, firstIn, groupsWithin, momentsOf } from "../history/spans.ts";
 import { clientOf, stepDown } from "../problems/remedies.ts";
@@ -163,7 +171,7 @@ function isSerious({ product }: History, late: readonly LogEvent[]): boolean {
 
 function upTo(events: readonly LogEvent[]): string {
   const slowestMs = maxOf(events, ({ ms }) => ms);
-  return slowestMs > 0 ? ` (up to ${spanOf(slowestMs)})` : "";
+  return slowestMs > 0 ? ` (up to ${formatDurationMs(slowestMs)})` : "";
 }
 
 /** The event in which a member lost its leadership right after one of some signs; none if it did not, or gave it up on request. */

@@ -3,7 +3,15 @@
  */
 
 import { type ConnectionError, shellWord } from "@quorate/foundation";
-import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf, spanOf } from "../finding.ts";
+import {
+  type Confidence,
+  formatDurationMs,
+  type LogFinding,
+  listOf,
+  makeFinding,
+  maxOf,
+  minOf,
+} from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { isLostContact, type Silence } from "../history/silences.ts";
 import { around, firstWhere, groupsWithin, lengthOf } from "../history/spans.ts";
@@ -122,7 +130,7 @@ function peerFinding(history: History, name: string, all: readonly Silence[]): L
   const hearers = listOf([...new Set(own.map(({ hearer }) => hearer))].sort());
   const isDown = own.some((silence) => isOngoing(history, silence));
   const errors = new Set(own.flatMap((silence) => [...silence.errors]));
-  const length = spanOf(maxOf(own, lengthOf));
+  const length = formatDurationMs(maxOf(own, lengthOf));
   const titles = {
     down: `${hearers} cannot reach ${name}`,
     long: `${hearers} could not reach ${name} for ${length}`,

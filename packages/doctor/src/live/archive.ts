@@ -2,7 +2,7 @@
  * Rules about continuous backup: writes that are not archived in time, and members without their lease.
  */
 
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { archiveProblems } from "../problems/archive.ts";
 import { type Cluster, type Draft, type Member, readLogsStep, subjectOf } from "./cluster.ts";
 import { sumOf } from "./metrics.ts";
@@ -80,12 +80,14 @@ export function lateArchive({ responding }: Cluster): readonly Draft[] {
       rule,
       severity: "warning",
       confidence: "high",
-      title: `the archive is behind: the oldest unsaved write is ${spanOf(lagMs)} old`,
+      title: `the archive is behind: the oldest unsaved write is ${formatDurationMs(lagMs)} old`,
       members,
       cause: reason ?? "no error is known: the bucket is slow, or a large snapshot is being uploaded",
       remedy: reason === null ? [readLogsStep(members), ...remedy().slice(1)] : remedy(),
       evidence: [
-        ...members.map((member) => [member, lagMetric, `${spanOf(msOf(member, lagMetric))} behind`] as const),
+        ...members.map(
+          (member) => [member, lagMetric, `${formatDurationMs(msOf(member, lagMetric))} behind`] as const,
+        ),
         ...evidence,
       ],
     },

@@ -3,7 +3,7 @@
  */
 
 import { type ConnectionError, connectionErrorOf, shellWord } from "@quorate/foundation";
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { lacksLease } from "./archive.ts";
 import {
   type Cluster,
@@ -110,7 +110,7 @@ export function noQuorum(cluster: Cluster): readonly Draft[] {
       },
     ];
   const hasLeader = voters.some(({ status }) => status?.leader !== "");
-  const since = Number.isFinite(forMs) ? ` for ${spanOf(forMs)}` : "";
+  const since = Number.isFinite(forMs) ? ` for ${formatDurationMs(forMs)}` : "";
   return [
     {
       ...critical,

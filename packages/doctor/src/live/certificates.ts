@@ -2,7 +2,7 @@
  * Rules about certificates: their dates in the metrics and in the TLS handshake.
  */
 
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { tlsAdviceOf, tlsErrorOf } from "../tls-error.ts";
 import type { Cluster, Draft, Member } from "./cluster.ts";
 import { thresholds } from "./thresholds.ts";
@@ -41,7 +41,7 @@ export function expiringCertificates({ responding, product, nowMs }: Cluster): r
     .map(({ member, atMs, request, text }) => {
       const leftMs = atMs - nowMs;
       const date = new Date(atMs).toISOString().slice(0, 10);
-      const left = leftMs < dayMs ? spanOf(leftMs) : `${Math.floor(leftMs / dayMs)} days`;
+      const left = leftMs < dayMs ? formatDurationMs(leftMs) : `${Math.floor(leftMs / dayMs)} days`;
       return {
         rule: "certificate",
         severity: leftMs < 0 ? "critical" : "warning",

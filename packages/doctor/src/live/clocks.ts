@@ -2,7 +2,7 @@
  * Rules about members' wall clocks.
  */
 
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { type Cluster, type Draft, type Member, namesOf } from "./cluster.ts";
 import { sampleOf } from "./metrics.ts";
 import { thresholds } from "./thresholds.ts";
@@ -49,7 +49,7 @@ export function wrongClocks(cluster: Cluster): readonly Draft[] {
   const most = Math.max(1, ...cluster.members.map(opponentsOf));
   const members = cluster.members.filter((member) => opponentsOf(member) === most);
   const signs = all.filter(({ member, peer }) => members.includes(member) || members.includes(peer));
-  const span = spanOf(Math.max(0, ...signs.map(({ ms }) => ms)));
+  const span = formatDurationMs(Math.max(0, ...signs.map(({ ms }) => ms)));
   return [
     {
       rule: "clock",
@@ -65,7 +65,7 @@ export function wrongClocks(cluster: Cluster): readonly Draft[] {
       evidence: signs.map(({ member, peer, ms, request }) => [
         member,
         request,
-        `${spanOf(ms)} from the clock of ${peer.name}`,
+        `${formatDurationMs(ms)} from the clock of ${peer.name}`,
       ]),
     },
   ];

@@ -2,7 +2,7 @@
  * Rules about the links between members that are running.
  */
 
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { hasExpiredCertificate } from "./certificates.ts";
 import {
   type Cluster,
@@ -73,7 +73,7 @@ function brokenLinks(cluster: Cluster): readonly BrokenLink[] {
 }
 
 function linkEvidence({ sender, receiver, silentMs }: BrokenLink): Draft["evidence"][number] {
-  const since = silentMs === null ? "" : ` for ${spanOf(silentMs)}`;
+  const since = silentMs === null ? "" : ` for ${formatDurationMs(silentMs)}`;
   return receiver.state === "responds"
     ? [receiver, "metrics", `nothing received from ${sender.name}${since}`]
     : [sender, "metrics", `no response from ${receiver.name}${since}`];

@@ -2,7 +2,7 @@
  * Rules about slow disks, slow processes and unstable leadership. Counters and histograms cover a process's whole uptime.
  */
 
-import { spanOf } from "../finding.ts";
+import { formatDurationMs } from "../finding.ts";
 import { profilingSetting, stepDown } from "../problems/remedies.ts";
 import { endpointsFlag } from "./addressed-advice.ts";
 import { type Cluster, type Draft, type Member, namesOf, readLogsStep } from "./cluster.ts";
@@ -33,7 +33,7 @@ export function slowDisks({ product, responding }: Cluster): readonly Draft[] {
     return histograms.flatMap(([name, limitMs]) => {
       const ms = quantileMsOf(member.metrics, name, 0.99) ?? 0;
       const count = sumOf(member.metrics, `${name}_count`) ?? 0;
-      const text = `p99 ${spanOf(ms)} of ${count} since it started`;
+      const text = `p99 ${formatDurationMs(ms)} of ${count} since it started`;
       return ms > limitMs ? [{ member, name, text, isSure: count >= thresholds.samplesMin }] : [];
     });
   });
@@ -190,15 +190,15 @@ export function stalledProcesses({ responding }: Cluster): readonly Draft[] {
     const delayMs = 1000 * (sampleOf(member.metrics, delay, { quantile: "0.99" }) ?? 0);
     const members = [member];
     if (stallMs > thresholds.stallMs) {
-      const title = `the process of ${member.name} stalled for ${spanOf(stallMs)}`;
-      const evidence = [[member, stall, spanOf(stallMs)] as const];
+      const title = `the process of ${member.name} stalled for ${formatDurationMs(stallMs)}`;
+      const evidence = [[member, stall, formatDurationMs(stallMs)] as const];
       return [
         { ...fields, rule: "held-up", severity: "warning", confidence: "high", title, members, evidence },
       ];
     }
     if (delayMs <= thresholds.loopDelayMs) return [];
-    const title = `the event loop of ${member.name} is late by ${spanOf(delayMs)} at the p99`;
-    const evidence = [[member, delay, spanOf(delayMs)] as const];
+    const title = `the event loop of ${member.name} is late by ${formatDurationMs(delayMs)} at the p99`;
+    const evidence = [[member, delay, formatDurationMs(delayMs)] as const];
     return [
       { ...fields, rule: "slow-event-loop", severity: "info", confidence: "high", title, members, evidence },
     ];

@@ -3,7 +3,7 @@
  */
 
 import { diagnose } from "../diagnosis.ts";
-import { evidenceOf, type Finding, spanOf } from "../finding.ts";
+import { evidenceOf, type Finding, formatDurationMs } from "../finding.ts";
 import type { Doubt } from "../judgement.ts";
 import { LogReader } from "../log-reader.ts";
 import { type Cluster, readLogsStep } from "./cluster.ts";
@@ -126,6 +126,6 @@ function isOngoing({ rule, severity, toMs }: Finding, nowMs: number): boolean {
 }
 
 function asPast(finding: Finding, nowMs: number): Finding {
-  const title = `earlier (${spanOf(Math.max(0, nowMs - finding.toMs))} ago): ${finding.title}`;
+  const title = `earlier (${formatDurationMs(Math.max(0, nowMs - finding.toMs))} ago): ${finding.title}`;
   return { ...finding, severity: "info", title, remedy: [] };
 }

@@ -61,7 +61,7 @@ export type ProfilesDeps = {
    */
   readonly admit?: (request: HttpRequest) => Promise<void>;
   /** Work that runs or waits in the server, by kind. Default: none. */
-  readonly work?: () => ReadonlyMap<string, number>;
+  readonly pendingWorkCounts?: () => ReadonlyMap<string, number>;
   /** The member whose execution is traced, and its clock; null while it starts. */
   readonly traced?: () => { readonly member: Member<unknown>; readonly now: () => number } | null;
 };
@@ -190,7 +190,7 @@ export class Profiles {
   }
 
   private async serveWork({ response }: ProfileRequest): Promise<void> {
-    const work = new Map(this.deps.work?.() ?? []);
+    const work = new Map(this.deps.pendingWorkCounts?.() ?? []);
     for (const resource of process.getActiveResourcesInfo())
       work.set(resource, (work.get(resource) ?? 0) + 1);
     sendPprof(response, "goroutine", await (await import("./pprof.ts")).workPprof(work));

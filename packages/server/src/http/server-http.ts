@@ -135,7 +135,7 @@ export class ServerHttp {
     if (settings.pprof) {
       this.profiles = new Profiles({
         admit: (request) => this.admitRoot(request),
-        work: () => this.work(),
+        pendingWorkCounts: () => this.pendingWorkCounts(),
         traced: () => this.traced && { member: this.traced, now: () => clock.now() },
       });
     }
@@ -251,8 +251,8 @@ export class ServerHttp {
     }
   }
 
-  /** Work that runs or waits. */
-  private work(): ReadonlyMap<string, number> {
+  /** How much work runs or waits, by kind. */
+  private pendingWorkCounts(): ReadonlyMap<string, number> {
     const status = this.health.status();
     return new Map([
       ["running calls", this.calls.runningCalls],
