@@ -295,6 +295,9 @@ describe("style", () => {
     ["// TODO: later", "comment"],
     ["/* FIXME */", "comment"],
     ["// @ts-ignore", "comment"],
+    ["/** See the top of this file. Its calls throw. */", "comment"],
+    ["/** The term; see the header. */", "comment"],
+    ["// See above", "comment"],
     ["// oxlint-disable-next-line no-eval", "comment"],
   ];
   for (const [text, rule] of cases) {
@@ -307,6 +310,7 @@ describe("style", () => {
       'export const word = "TODO any enum";',
       "// oxlint-disable-next-line no-eval -- the console evaluates what the operator types",
       "export const many = 1; // in any case",
+      "// A reader may see the header before the body.",
     ].join("\n");
     assert.deepEqual(findIn(coreSays(text)), []);
   });

@@ -64,6 +64,11 @@ const bannedComments: readonly { readonly pattern: RegExp; readonly remedy: stri
     remedy: "mend it, or give the reason behind two hyphens.",
   },
   { pattern: /\bbiome-ignore(?!.*: \S)/, remedy: "mend it, or give the reason behind a colon." },
+  {
+    pattern:
+      /\bsee (?:the (?:top|head|header|start) of (?:this|the) file|(?:the (?:file's )?header|above|below)(?=[.;)]|\s*(?:\*\/)?$))/i,
+    remedy: "say here what the thing does, or name the declaration that does.",
+  },
 ];
 
 /** Findings about constructs and comments that the style does without. */

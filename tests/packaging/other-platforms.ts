@@ -68,7 +68,7 @@ export function describeOtherPlatforms(
   describe("other platforms", { skip: isShort }, () => {
     for (const platform of platforms)
       test(`${platform.name} opens data of x64, survives a failover and kill -9, and x64 opens its data`, {
-        skip: !platform.isAvailable() && "see the top of this file for what it needs",
+        skip: !platform.isAvailable() && "needs qemu-user with the arm64 libraries, or QUORATE_MUSL_NODE",
         timeout: 1_200_000,
       }, async (running) => {
         const files = { "replica.js": replicaProgram };

@@ -1,11 +1,5 @@
 /**
  * A timeout that does not count this process's own stalls: a blocked event loop, or a paused process.
- *
- * After a stall, timers run before the responses that have arrived are read, and a request may not even have left. So a deadline
- * passes in steps, and a step whose timer is late counts only with its planned length. A stall then costs at most one step, and a
- * process that is busy all the time still gets through all of them. A wait that ends within the first step sets a single timer.
- *
- * Never use it for the validity of a lease or of data: other processes keep running during a stall.
  */
 
 import type { CancelTimer, Clock } from "./clock.ts";
@@ -15,7 +9,15 @@ const steps = 8;
 /** The timers of an idle process can be this late. */
 const jitterMs = 5;
 
-/** See the top of this file. Its timer runs until it expires or is canceled. */
+/**
+ * Expires when the process has run for the given time, not counting its stalls. Its timer runs until it expires or is canceled.
+ *
+ * After a stall, timers run before the responses that have arrived are read, and a request may not even have left. So a deadline
+ * passes in steps, and a step whose timer is late counts only with its planned length. A stall then costs at most one step, and a
+ * process that is busy all the time still gets through all of them. A wait that ends within the first step sets a single timer.
+ *
+ * Never use it for the validity of a lease or of data: other processes keep running during a stall.
+ */
 export class Deadline {
   private readonly clock: Clock;
   private readonly stepMs: number;

@@ -40,7 +40,7 @@ export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex"> &
   readonly isHeapLow?: (bytes: number) => boolean;
 };
 
-/** See the top of this file. */
+/** Builds one entry of changes from the commands that are added to it. */
 export class ChangeBatch {
   readonly commands: EntryCommand[] = [];
   /** What each command has thrown, by its position. */

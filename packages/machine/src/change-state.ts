@@ -20,7 +20,7 @@ export type CheckpointReader = {
   sizes(): { readonly stateBytes: number; readonly heapBytes: number };
 };
 
-/** See the top of this file. */
+/** Applies entries of changes to a state, and saves and loads its checkpoints. */
 export class ChangeState {
   readonly value: object;
   /** The IDs of the fields that the state has been given; see `initial-fields.ts`. */

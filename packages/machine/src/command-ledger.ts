@@ -35,7 +35,7 @@ export type LedgerRow = {
   readonly outcome: Uint8Array;
 };
 
-/** See the top of this file. */
+/** Keeps a machine's clock, and the outcomes by which a repeated command is recognized. */
 export class CommandLedger {
   /** The latest time that a command has carried, in milliseconds since 1970; 0 if none has. */
   nowMs = 0;

@@ -1,9 +1,5 @@
 /**
  * Numbers the objects of a state, for a transaction's views and for a snapshot's references.
- *
- * A hash table would take most of the time of a large query, and its growth would block the event loop. So each object gets a private
- * field with its position in a list, which no other code can see, and which keeps nothing alive. The number that an earlier table has
- * left there points to another object, or to none.
  */
 
 /** Its subclasses add their private fields to the given object. */
@@ -37,7 +33,13 @@ class Positioned extends Given {
 const chunkBits = 12;
 const chunkMask = (1 << chunkBits) - 1;
 
-/** See the top of this file. Each object has an entry. */
+/**
+ * Assigns a number to each object, and finds it again without a hash table. Each object has an entry.
+ *
+ * A hash table would take most of the time of a large query, and its growth would block the event loop. So each object gets a private
+ * field with its position in a list, which no other code can see, and which keeps nothing alive. The number that an earlier table has
+ * left there points to another object, or to none.
+ */
 export class ObjectTable<Entry> {
   size = 0;
   private readonly field: TableField;

@@ -6,7 +6,7 @@ import type { MachineVersion } from "./define-machine.ts";
 import { StateEncoder, type VersionedState } from "./machine-format.ts";
 import { Migration, type Prepare } from "./migration.ts";
 
-/** See the top of this file. */
+/** Tracks the readers of a state that are in progress, so that each sees the state as it was at its start. */
 export class StateReaders {
   private readonly firstStepSize: number;
   /** The migrations of the present state, complete or not, by version. */

@@ -28,7 +28,7 @@ const unknownSize: VolumeSize = { device: "", totalBytes: Infinity, freeBytes: I
 
 const accounts = new WeakMap<object, Map<string, Volume>>();
 
-/** See the top of this file. @internal */
+/** Decides from a volume's free space whether a write fits. @internal */
 export class Volume {
   /** A directory on the volume, for messages. */
   readonly path: string;

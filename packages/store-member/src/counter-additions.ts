@@ -34,7 +34,7 @@ const keyBytesMax = 1024;
 const contendedMs = 1000;
 const contendedKeysMax = 1000;
 
-/** See the top of this file. */
+/** Proposes the additions of a call as one command `add`, and reports the outcome of each. */
 export class CounterAdditions {
   private readonly deps: CounterAdditionsDeps;
   /** When a comparison of a value last failed, by the key's checksum. A collision costs only a pause. */

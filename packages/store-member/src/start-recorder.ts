@@ -44,7 +44,7 @@ const pollTimeoutMs = 1000;
 /** The peer protocol that has that request, and the skip that keeps all history. */
 const pollProtocol = 8;
 
-/** See the top of this file. */
+/** Holds a member's calls back after a start or a restore, until the cluster's revisions are known to be new. */
 export class StartRecorder {
   private readonly deps: StartRecorderDeps;
   private readonly confirmLog: (timeoutMs: number) => Promise<unknown>;

@@ -1,11 +1,5 @@
 /**
  * Turns the command `add` into an ordinary transaction, on the leader, just before it enters the log.
- *
- * The leader knows the applied values and the additions that it has appended since, so it can predict the value that each addition will
- * meet. Each becomes a nested transaction that compares that value and puts the sum. So:
- *
- * - The log holds ordinary transactions, and permissions, watches and history are those of a put.
- * - Safety does not depend on the prediction. If another write comes first, the comparison fails, and that addition alone has no effect.
  */
 
 import { additionMagnitudeMax } from "@quorate/foundation";
@@ -27,7 +21,15 @@ type Appended = { readonly index: number; readonly from: number | null; readonly
 
 const declined = txnRequest({});
 
-/** See the top of this file. */
+/**
+ * Predicts the values of counters on the leader, and rewrites each `add` as a transaction.
+ *
+ * The leader knows the applied values and the additions that it has appended since, so it can predict the value that each addition will
+ * meet. Each becomes a nested transaction that compares that value and puts the sum. So:
+ *
+ * - The log holds ordinary transactions, and permissions, watches and history are those of a put.
+ * - Safety does not depend on the prediction. If another write comes first, the comparison fails, and that addition alone has no effect.
+ */
 export class AdditionResolver {
   private readonly store: Store;
   private readonly isSecret: (key: Uint8Array) => boolean;

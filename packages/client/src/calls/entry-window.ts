@@ -1,8 +1,5 @@
 /**
  * Limits how many keys one client puts into queues at once, over all names.
- *
- * A request's timeout and a lease's TTL run from the moment when they are sent. In a burst of thousands, both would run out in this
- * process's own queues, and so would the renewals of what it already holds. So the rest of a burst waits here, without a lease.
  */
 
 import { type Clock, Deadline } from "@quorate/foundation";
@@ -14,7 +11,12 @@ import { canceledError } from "./endpoint.ts";
 /** Enough for efficient batches, and served within a small part of a TTL. */
 const enteringMax = 256;
 
-/** See the top of this file. */
+/**
+ * Admits a limited number of queue entries at a time, and makes the others wait.
+ *
+ * A request's timeout and a lease's TTL run from the moment when they are sent. In a burst of thousands, both would run out in this
+ * process's own queues, and so would the renewals of what it already holds. So the rest of a burst waits here, without a lease.
+ */
 export class EntryWindow {
   private readonly clock: Clock;
   private readonly waiting = new Set<() => void>();

@@ -38,7 +38,7 @@ type HeldKey = { readonly id: bigint; readonly key: Uint8Array; readonly createR
 /** The member's limit. */
 const leasesPerCall = 1_000;
 
-/** See the top of this file. */
+/** Renews leases in batches and releases locks through the service `quorate.holds.Holds`. */
 export class HoldCalls {
   private readonly settings: Settings;
   private readonly unary: Unary;

@@ -15,7 +15,7 @@ import { ShortLivedMap } from "../short-lived.ts";
 /** One character per byte, so that the strings sort as the keys do. */
 const sortable = (key: Uint8Array): string => Buffer.from(key).toString("latin1");
 
-/** See the top of this file. */
+/** Calls a listener when this client deletes the key that the listener has named. */
 export class OwnDeletions {
   private readonly listeners = new ShortLivedMap<string, (revision: number) => void>();
 

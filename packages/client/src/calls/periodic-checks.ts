@@ -5,7 +5,7 @@
 
 const runningMax = 64;
 
-/** See the top of this file. */
+/** Spaces out the reads with which a client checks that it still has its holds. */
 export class PeriodicChecks {
   private readonly waiting: (() => void)[] = [];
   private running = 0;

@@ -1,8 +1,5 @@
 /**
  * The timers of a client's periodic work.
- *
- * An embedded member shares its machine with the application, and each wake-up costs more than the request that causes it. So such a
- * client moves its periodic work forward to common moments, and everything that is due at one moment runs in one task.
  */
 
 import type { CancelTimer, Clock } from "@quorate/foundation";
@@ -12,7 +9,12 @@ const stepsMs = [1_500, 250];
 
 type Group = { readonly callbacks: Set<() => void>; readonly cancel: CancelTimer };
 
-/** See the top of this file. */
+/**
+ * Sets the timers of periodic work, and aligns them if the member is embedded.
+ *
+ * An embedded member shares its machine with the application, and each wake-up costs more than the request that causes it. So such a
+ * client moves its periodic work forward to common moments, and everything that is due at one moment runs in one task.
+ */
 export class PeriodicTimers {
   private readonly clock: Clock;
   private readonly isAligned: boolean;

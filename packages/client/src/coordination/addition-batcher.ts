@@ -17,7 +17,7 @@ const waitMsMax = 10;
 /** How long a server is assumed to lack the service. It may be upgraded. */
 const missingMs = 60_000;
 
-/** See the top of this file. Each counter has one addition here at most. */
+/** Collects additions to counters, and sends those that wait in one call. Each counter has one addition here at most. */
 export class AdditionBatcher {
   private readonly caller: Caller;
   private queue: Queued[] = [];

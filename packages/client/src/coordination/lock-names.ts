@@ -12,7 +12,7 @@ const namesMax = 1_000;
 const warningsMax = 10;
 const decoder = new TextDecoder();
 
-/** See the top of this file. */
+/** Remembers the names that a client has used for `mutex` and `lock`, to warn of one that is used for both. */
 export class LockNames {
   private readonly names: Record<Kind, Set<string>> = { mutex: new Set(), lock: new Set() };
   private readonly reported = new Set<string>();

@@ -38,7 +38,7 @@ export function cachedBytes(key: Uint8Array, json: Uint8Array): number {
   return bytes + json.length * (isWide ? 2 : 1);
 }
 
-/** See the top of this file. Its methods take keys as the store has them. */
+/** Reserves an entry and memory for each write of a map, or rejects the write. Its methods take keys as the store has them. */
 export class MapRoom {
   private readonly budget: HeapBudget;
   private readonly mirror: Mirror<KeySummary>;

@@ -1,10 +1,6 @@
 /**
  * Runs a map's updates. Those of one key that wait form a *batch*: their functions run in order, each on the result of the one before,
  * and one transaction stores the last result if the entry is unchanged.
- *
- * - A caller gets its result, or the error of its function, only when the value that the function saw is known to be real.
- * - Only the first update of a batch may take time. A later one that does is left running *ahead*, and begins the next batch.
- * - If the store rejects a batch, its updates are repeated one by one, so that only the one at fault fails.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -92,7 +88,13 @@ const batchUpdatesMax = 1_000;
 const batchCharactersMax = 1_000_000;
 const batchMsMax = 20;
 
-/** See the top of this file. */
+/**
+ * Queues a map's updates by key, and stores each batch with one compare-and-swap.
+ *
+ * - A caller gets its result, or the error of its function, only when the value that the function saw is known to be real.
+ * - Only the first update of a batch may take time. A later one that does is left running *ahead*, and begins the next batch.
+ * - If the store rejects a batch, its updates are repeated one by one, so that only the one at fault fails.
+ */
 export class MapUpdates<Value> {
   private readonly deps: MapUpdatesDeps;
   /** The latest queue of each key, with its place in the order of writes. */

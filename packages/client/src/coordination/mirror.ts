@@ -77,7 +77,7 @@ const essentialOverdraftShare = 5 / 8;
 /** Loads that do not fit take at most this share of the time. */
 const vainLoadShare = 0.1;
 
-/** See the top of this file. */
+/** Loads the keys with a prefix, follows them with a watch, and confirms periodically that the copy is current. */
 export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
   /** The revision that the copy equals; 0 until it is loaded. */
   revision = 0;

@@ -70,7 +70,7 @@ const idleCheckMsMax = 60_000;
 /** Refunded permits within a batch serve this replica's next requests for this long, which saves two writes for each. */
 const refundKeptMs = 1_000;
 
-/** See the top of this file. Its methods take keys in their stored form. */
+/** Decides a rate limit's requests from batches that this replica takes from the store. Its methods take keys in their stored form. */
 export class PermitPool {
   readonly limit: number;
   readonly windowMs: number;

@@ -44,7 +44,7 @@ export type PermitSettings = {
 
 const acquireOptionNames: Rules<AcquireOptions> = { weight: true, waitMs: true, signal: true };
 
-/** See the top of this file. */
+/** Queues this client's requests for one name of a semaphore or a mutex, and grants their permits. */
 export class PermitSource implements WaitQueue {
   /** The start of the name's keys. */
   readonly prefix: string;

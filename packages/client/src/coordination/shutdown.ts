@@ -33,7 +33,7 @@ type Phase = "jobs" | "singletons" | "permits" | "work" | "rest";
 const tasksMax = 250_000;
 const subjectsMax = 10;
 
-/** See the top of this file. */
+/** Stops what a closing client has open, phase by phase, so that no hold passes on while its work runs. */
 export class Shutdown {
   readonly work: RunningWork;
   readonly waits: OpenWaits;

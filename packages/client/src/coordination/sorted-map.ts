@@ -1,14 +1,17 @@
 /**
  * A map that lists its entries in the store's order of keys, that of their UTF-8 bytes.
- *
- * The entries are also kept in sorted chunks, so that an insertion moves few of them and an iterator starts at once.
  */
 
 type Entry<Value> = { readonly key: string; value: Value };
 
 const chunkKeysMax = 512;
 
-/** See the top of this file. As with a `Map`, an open iterator skips what is deleted, and reaches what is added after its position. */
+/**
+ * A map with string keys that iterates in the order of their UTF-8 bytes. As with a `Map`, an open iterator skips what is deleted, and
+ * reaches what is added after its position.
+ *
+ * The entries are also kept in sorted chunks, so that an insertion moves few of them and an iterator starts at once.
+ */
 export class SortedMap<Value> {
   private readonly byKey = new Map<string, Entry<Value>>();
   /** None is empty. */

@@ -1,8 +1,5 @@
 /**
  * Orders a map's writes of each key by their calls.
- *
- * An update calls the program's function, which may wait for a later write. So a set or a delete goes first if that function
- * makes it, or has stalled. The update stays atomic: its comparison fails, and it calls the function again.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -24,7 +21,12 @@ export function earlierWriteError(cause: unknown): ClientError {
   return new ClientError("unavailable", "the write before this one has failed", { cause });
 }
 
-/** See the top of this file. */
+/**
+ * Makes each write of a map's key wait for the writes that were called before it.
+ *
+ * An update calls the program's function, which may wait for a later write. So a set or a delete goes first if that function
+ * makes it, or has stalled. The update stays atomic: its comparison fails, and it calls the function again.
+ */
 export class WriteOrder {
   private readonly clock: Clock;
   private readonly subject: string;

@@ -18,7 +18,7 @@ type Open = { readonly endpoint: Endpoint; readonly stream: OpenStream<LeaseKeep
 /** Keeps the backoff after denials below half a second, because the other leases wait for the stream too. */
 const deniedFailuresMax = 4;
 
-/** See the top of this file. */
+/** Sends the renewals of several leases over one stream, and reopens it after a failure. */
 export class LeaseStream {
   /** The number of its leases. */
   leases = 0;

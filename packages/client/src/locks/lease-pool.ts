@@ -1,13 +1,5 @@
 /**
  * The leases of queue keys. Each key has a lease to itself, and is removed by revoking it.
- *
- * A grant is a third log entry, so a key that has lived only briefly is deleted instead, and its lease serves the next
- * key. That is done only if the program has not asked for the lease, no other key is attached to it, and no request that
- * names it can still arrive. Another program may have read the ID from the key, and may yet revoke it, so the lease then
- * stays with that queue. An idle lease is not renewed.
- *
- * With an embedded member, a grant travels with the put, and a revocation reports whether the key was still there. A new lease then costs
- * no round, so a lease is reused only if that needs no read.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
@@ -43,7 +35,17 @@ type IdleLease = SuspendedLease & {
   readonly boundTo: string | null;
 };
 
-/** See the top of this file. */
+/**
+ * Provides a lease for each queue key, and keeps those that can safely serve another.
+ *
+ * A grant is a third log entry, so a key that has lived only briefly is deleted instead, and its lease serves the next
+ * key. That is done only if the program has not asked for the lease, no other key is attached to it, and no request that
+ * names it can still arrive. Another program may have read the ID from the key, and may yet revoke it, so the lease then
+ * stays with that queue. An idle lease is not renewed.
+ *
+ * With an embedded member, a grant travels with the put, and a revocation reports whether the key was still there. A new lease then costs
+ * no round, so a lease is reused only if that needs no read.
+ */
 export class LeasePool {
   readonly caller: Caller;
   readonly hub: LeaseHub;

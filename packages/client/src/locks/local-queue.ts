@@ -1,10 +1,5 @@
 /**
  * This process's tasks that want the same lock or semaphore, and their places in the store's queue.
- *
- * The places belong to the queue, and a granted place goes to the oldest task. Normally every task has a place, so all
- * processes are served in the order of their requests. A queue is crowded if it is long, or if more of its tasks give up
- * than are served. It then keeps only a few places, so that processes take turns, and a task that gives up leaves its
- * place to the next one, so that the place reaches the front although no single task waits that long.
  */
 
 import { type Clock, type Deadline, setDeadline } from "@quorate/foundation";
@@ -58,7 +53,14 @@ type Waiter = {
   cancelTimer?: () => void;
 };
 
-/** See the top of this file. */
+/**
+ * Assigns this process's places in one queue of the store to its waiting tasks.
+ *
+ * The places belong to the queue, and a granted place goes to the oldest task. Normally every task has a place, so all
+ * processes are served in the order of their requests. A queue is crowded if it is long, or if more of its tasks give up
+ * than are served. It then keeps only a few places, so that processes take turns, and a task that gives up leaves its
+ * place to the next one, so that the place reaches the front although no single task waits that long.
+ */
 export class LocalQueue {
   /** The number of places, granted or not. */
   places = 0;

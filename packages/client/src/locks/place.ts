@@ -48,7 +48,7 @@ export function isLoss({ code }: ClientError): boolean {
   return code === "lease-not-found" || code === "lease-lost";
 }
 
-/** See the top of this file. */
+/** Puts one key into a queue, and waits until it is granted or withdrawn. */
 export class Place {
   readonly isTry: boolean;
   /** The number of requests that the local queue had received when the place was last known not to be granted. */

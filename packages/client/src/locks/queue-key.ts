@@ -49,7 +49,7 @@ export type KeyLease = {
   tidy(key: QueueKey): Promise<void>;
 };
 
-/** See the top of this file. */
+/** Owns one queue key and its lease, and makes sure that the key is deleted in the end. */
 export class QueueKey {
   readonly key: Uint8Array;
   readonly keyLease: KeyLease;

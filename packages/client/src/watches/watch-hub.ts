@@ -28,7 +28,7 @@ const limitedRetryMs = 1000;
 const permissionDenied = 7;
 const outOfRange = 11;
 const unknown = 2;
-/** A move from a full member interrupts the watches that did fit. */
+/** The least time between two moves away from a full member, each of which restarts all watches. */
 const moveEveryMs = 10_000;
 
 type HubOptions = { readonly followsNewCluster?: boolean; readonly waits?: OpenWaits };

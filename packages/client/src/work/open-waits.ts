@@ -47,7 +47,7 @@ export type OpenWait = {
 const checkEveryMs = 1_000;
 const doubtMs = 15_000;
 
-/** See the top of this file. */
+/** Tracks the waits that could block a close forever, and ends them without disturbing a scheduled job. */
 export class OpenWaits {
   /** Only this class changes it. */
   haveJobsEnded = false;

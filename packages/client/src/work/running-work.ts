@@ -48,7 +48,7 @@ export function nestOf(context: Context | undefined): Callback[] {
   return nest;
 }
 
-/** See the top of this file. */
+/** Tracks the callbacks that run under holds, so that a stop waits for all except those that await it. */
 export class RunningWork {
   private readonly clock: Clock;
   /** By the name of the calling function. */

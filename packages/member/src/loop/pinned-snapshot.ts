@@ -1,8 +1,5 @@
 /**
  * A full snapshot that is read from a pinned view of a durable state machine, and is never stored on this member's disk.
- *
- * An offer states the size and the checksum, so a first pass computes them. Each transfer is another pass over the same view, and one
- * that resumes skips what its receiver has.
  */
 
 import { encodeText } from "@quorate/foundation/bytes";
@@ -37,7 +34,12 @@ export type PinnedSnapshotDeps = {
   onFailure(error: unknown): void;
 };
 
-/** See the top of this file. */
+/**
+ * Offers and streams a snapshot directly from a pinned view of the state.
+ *
+ * An offer states the size and the checksum, so a first pass computes them. Each transfer is another pass over the same view, and one
+ * that resumes skips what its receiver has.
+ */
 export class PinnedSnapshot {
   readonly snapshot: Snapshot;
   /** Null until the first pass has ended. */

@@ -37,7 +37,7 @@ export class EarlyPorts {
       await listenAt(server, address, () => undefined);
       this.ports.set(key, { server, connections });
     } catch {
-      // See above.
+      // The listener tries again, and reports the failure.
     }
   }
 

@@ -21,7 +21,7 @@ const freshMs = 1_000;
 
 type Found = { readonly keys: readonly Buffer[]; readonly isComplete: boolean };
 
-/** See the top of this file. */
+/** Lists the locks and elections in this member's store. */
 export class LockFinder {
   private readonly core: ServerCore;
   private found: Promise<Found> | null = null;

@@ -12,7 +12,7 @@ const machinesMax = 50;
 /** Of one machine, the critical ones first. */
 const problemsMax = 20;
 
-/** See the top of this file. */
+/** Reports the metrics of shared machines from their keys. */
 export class MachineMetrics {
   /** Null until the member has started. */
   store: Store | null = null;

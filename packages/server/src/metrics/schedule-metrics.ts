@@ -22,7 +22,7 @@ const prefixesMax = 16;
 /** A process repeats `failing` every two seconds, so the report of one that has ended expires. */
 const failingForMs = 30_000;
 
-/** See the top of this file. */
+/** Collects the metrics of this replica's schedules. */
 export class ScheduleMetrics {
   /** The coordination prefix of the member's own application, and then those of the samples. */
   readonly prefixes = new Set<string>();

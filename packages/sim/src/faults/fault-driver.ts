@@ -168,7 +168,7 @@ export class FaultDriver {
   }
 }
 
-/** A fault that has met whom it waited for. */
+/** Replaces the selector `x-met` with the name of the member that the fault has waited for. */
 function withMet(fault: Fault, name: string): Fault {
   const named = (selector: Selector): Selector =>
     selector.mode === "x-met" ? { mode: "x-names", value: [name] } : selector;

@@ -138,7 +138,7 @@ export class MemoryInode {
   allocatedBytes: number | null = null;
   private current = new SparseBytes();
   /**
-   * The contents after a power failure, if they differ from `current` with `pending` undone; see the top of this file.
+   * The contents after a power failure, if they differ from `current` with `pending` undone: after a failed or incomplete sync.
    */
   private platter: SparseBytes | null = null;
   private pending: Pending[] = [];

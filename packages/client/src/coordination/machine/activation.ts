@@ -27,7 +27,7 @@ export type ActivationDeps = {
   readonly headWriter: HeadWriter;
 };
 
-/** See the top of this file. Its calls throw ClientError, and must not overlap. */
+/** Carries out a machine's migration or conversion while its commands wait. Its calls throw ClientError, and must not overlap. */
 export class Activation {
   private readonly deps: ActivationDeps;
   private readonly turn: Turn;

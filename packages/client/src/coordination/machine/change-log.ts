@@ -31,7 +31,10 @@ import { ChunkWriter, chunkBytes, type PendingWrite, readCheckpoint } from "./st
 /** An entry, with its name and its size. */
 export type StoredEntry = { readonly name: string; readonly bytes: number; readonly entry: DecodedEntry };
 
-/** See the top of this file. Its methods throw ClientError, which is `machine-stopped` for damaged keys. */
+/**
+ * Loads a machine's checkpoint, and applies the entries of changes that follow it. Its methods throw ClientError, which is `machine-
+ * stopped` for damaged keys.
+ */
 export class ChangeLog {
   readonly state: ChangeState;
   /** Of the latest entry. */

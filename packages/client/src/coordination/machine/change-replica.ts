@@ -51,7 +51,7 @@ const ageSlackMs = 2 * probeEveryMs;
 /** An idle machine forgets its IDs this much later than a busy one. */
 const idleExpiryMs = 60_000;
 
-/** See the top of this file. */
+/** Follows the log of changes for a replica that has the machine's definition. */
 export class ChangeReplica implements LocalState {
   readonly log: ChangeLog;
   readonly migrations: MigrationQueue;

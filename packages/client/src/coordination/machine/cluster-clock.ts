@@ -15,7 +15,7 @@ import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
 /** A check of the members' time. `errorMs` is null if they do not report it. */
 type Check = { readonly atMs: number; readonly wallMs: number; readonly errorMs: number | null };
 
-/** See the top of this file. */
+/** Supplies the time for a replica's commands, and checks its clock against the cluster's. */
 export class ClusterClock {
   private readonly context: MachineContext;
   private readonly replicas: RunningReplicas;

@@ -1,8 +1,5 @@
 /**
  * The writes of a machine's head, each with a checkpoint: its creation, the trim of its log, a migration, and the conversion from format 1.
- *
- * Every write compares the head, so replicas that act at once do no harm. A migration is a checkpoint of the migrated state. The log
- * never has one, so it runs on one replica, and cannot fail on another.
  */
 
 import type { Compare } from "@quorate/etcd-api";
@@ -34,7 +31,13 @@ import { writeCheckpoint } from "./stored-chunks.ts";
 /** What a write needs besides the head and the tip, and what ends it early. */
 export type WriteLimits = { readonly guards: readonly Compare[]; readonly signal?: AbortSignal | undefined };
 
-/** See the top of this file. Its methods resolve to false if another writer was faster, and throw ClientError. */
+/**
+ * Replaces a machine's head and checkpoint by compare-and-swap. Its methods resolve to false if another writer was faster, and throw
+ * ClientError.
+ *
+ * Every write compares the head, so replicas that act at once do no harm. A migration is a checkpoint of the migrated state. The log
+ * never has one, so it runs on one replica, and cannot fail on another.
+ */
 export class HeadWriter {
   private readonly context: MachineContext;
 

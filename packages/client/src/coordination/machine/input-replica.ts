@@ -44,7 +44,7 @@ import { readCheckpoint } from "./stored-chunks.ts";
 /** Release 0.7.0 has accepted a state by this estimate of its memory, as a multiple of its encoded size. */
 const heapFactor = 5;
 
-/** See the top of this file. */
+/** Migration: follows a log in format 1 by running the commands in it. */
 export class InputReplica implements LocalState {
   readonly runner: MachineRunner;
   readonly migrations: MigrationQueue;

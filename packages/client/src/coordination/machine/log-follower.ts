@@ -1,8 +1,5 @@
 /**
  * Keeps a replica's state current: loads it, applies what a watch reports, and finds out when the store is no longer the one it knew.
- *
- * The watch starts before the load, and counts only while one stream serves it, because a restored store may issue the same revisions
- * again. After a break, the replica continues if the store still has its latest entry. Otherwise it loads the checkpoint.
  */
 
 import { pause } from "@quorate/foundation";
@@ -29,7 +26,12 @@ export type FollowerDeps = {
 /** A watch that has not reported a known write for this long is replaced. */
 const stuckMs = 1_000;
 
-/** See the top of this file. */
+/**
+ * Feeds a replica's state from the checkpoint and a watch of the log.
+ *
+ * The watch starts before the load, and counts only while one stream serves it, because a restored store may issue the same revisions
+ * again. After a break, the replica continues if the store still has its latest entry. Otherwise it loads the checkpoint.
+ */
 export class LogFollower {
   /** Null until the first load. */
   state: LocalState | null = null;

@@ -6,7 +6,7 @@ import { copyValue, type Field, fieldsOf, Migration, stepSizeMax } from "@quorat
 import { type MachineVersion, versionsOf } from "@quorate/machine/define";
 import { identityOf, mayHaveField } from "@quorate/machine/identity";
 
-/** See the top of this file. */
+/** The versions of this replica's definition: which one fits a stored state, and its initial state and fields. */
 export class MachineCode {
   readonly newest: MachineVersion;
   readonly oldest: MachineVersion;

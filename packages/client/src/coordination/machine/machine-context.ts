@@ -27,7 +27,7 @@ export function mayPass(error: ClientError): boolean {
   return error.isTransient || isUnreachable(error);
 }
 
-/** See the top of this file. */
+/** The dependencies that the parts of one shared machine get instead of their owner. */
 export class MachineContext {
   readonly coordinator: Coordinator;
   readonly keys: MachineKeys;

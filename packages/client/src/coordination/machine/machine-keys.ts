@@ -30,7 +30,7 @@ export function stopCauseOf(error: ClientError): StopCause {
   return stopCauses.get(error) ?? "other";
 }
 
-/** See the top of this file. Its calls throw ClientError. */
+/** Names, reads and writes the keys of one shared machine. Its calls throw ClientError. */
 export class MachineKeys {
   readonly coordinator: Coordinator;
   readonly subject: string;

@@ -22,7 +22,7 @@ const silenceMs = 2_000;
 /** Resolves to false if another replica has got in its way. */
 type Task = () => Promise<boolean>;
 
-/** See the top of this file. */
+/** Runs a machine's checkpoints, conversions and due entries in the background. */
 export class Maintainer {
   private readonly deps: ActivationDeps;
   private readonly activation: Activation;

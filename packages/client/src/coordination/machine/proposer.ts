@@ -1,8 +1,5 @@
 /**
  * Writes one replica's commands to the log, in the order of the calls. All commands that wait form the next entry.
- *
- * A command takes effect at most once, however often it is attempted. Each attempt is made on a state that lacks the command, and can
- * enter the log only while the log has no further entry of this proposer. The calls learn their outcomes only from the log.
  */
 
 import { pause, setDeadline } from "@quorate/foundation";
@@ -44,7 +41,12 @@ const pendingBytesMax = 256 * 1024 * 1024;
 /** The promises, closures and timer of a call. */
 const callOverheadBytes = 3_400;
 
-/** See the top of this file. */
+/**
+ * Queues a replica's commands, writes them to the log, and resolves each with its outcome.
+ *
+ * A command takes effect at most once, however often it is attempted. Each attempt is made on a state that lacks the command, and can
+ * enter the log only while the log has no further entry of this proposer. The calls learn their outcomes only from the log.
+ */
 export class Proposer {
   private readonly context: MachineContext;
   private readonly follower: LogFollower;

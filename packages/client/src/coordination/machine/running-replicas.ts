@@ -28,7 +28,7 @@ export type RunningReplica = ReplicaRecord & {
 
 const decoder = new TextDecoder();
 
-/** See the top of this file. */
+/** Publishes this replica's record, and reads those of the machine's other replicas. */
 export class RunningReplicas {
   readonly mirror: Mirror;
   /** All replicas that have a record, including stopped ones, oldest first. */

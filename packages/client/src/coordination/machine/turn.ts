@@ -1,9 +1,6 @@
 /**
  * One writer's place among those that wait for the log. A writer whose entry is rejected takes a turn, and nobody writes while an older
  * turn exists. So each gets its share, and its commands rarely run twice. A busy writer takes its next turn together with its entry.
- *
- * A writer counts the entries of those ahead of it, so it needs no watch of the turns. Turns serve only fairness. Deleting one is always
- * safe, so they have no lease, and a writer deletes the first one if it is not used.
  */
 
 import type { InnerOptions } from "../../calls/caller.ts";
@@ -23,7 +20,12 @@ const patienceMsMax = 600_000;
 
 type Turns = { readonly keyValues: readonly KeyValue[] };
 
-/** See the top of this file. Its calls throw ClientError, and must not overlap. */
+/**
+ * Takes, waits for and gives up one writer's position in the queue for the log. Its calls throw ClientError, and must not overlap.
+ *
+ * A writer counts the entries of those ahead of it, so it needs no watch of the turns. Turns serve only fairness. Deleting one is always
+ * safe, so they have no lease, and a writer deletes the first one if it is not used.
+ */
 export class Turn {
   /** How long the work took the last time, from the start of the turn to the write. */
   workMs = 0;

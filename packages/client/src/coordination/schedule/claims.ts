@@ -9,7 +9,7 @@ import type { ScheduleHub } from "./schedule-hub.ts";
 import { type ActiveRun, scheduleKeys } from "./schedule-state.ts";
 import type { Write } from "./write-batcher.ts";
 
-/** See the top of this file. */
+/** Tracks this candidate's claims on one schedule's runs. */
 export class Claims {
   readonly candidate: Candidate;
   private readonly hub: ScheduleHub;

@@ -1,9 +1,5 @@
 /**
  * One call of `client.schedule`: which timing it follows, and when it ends.
- *
- * A removal stops the declarations that were made before it, and a later one creates the schedule again. The order is that of the
- * store's revisions, which is why a declaration starts with a linearizable read. A later declaration of the name on the same
- * client stops the earlier one, as a module that is loaded again expects.
  */
 
 import { onAbort } from "../../abort.ts";
@@ -46,7 +42,13 @@ export type DeclarationDeps = {
 /** The heap that a declaration takes with its runner and its candidate. The hub charges its keys. */
 const declarationBytes = 20_000;
 
-/** See the top of this file. */
+/**
+ * Ties one declared timing and job to a schedule, until it is stopped, replaced or removed.
+ *
+ * A removal stops the declarations that were made before it, and a later one creates the schedule again. The order is that of the
+ * store's revisions, which is why a declaration starts with a linearizable read. A later declaration of the name on the same
+ * client stops the earlier one, as a module that is loaded again expects.
+ */
 export class Declaration implements ScheduleSource {
   readonly runner: ScheduleRunner;
   /** The rules of the declared timing. */

@@ -1,8 +1,5 @@
 /**
  * What the store remembers of schedules whose records are gone, so that a later schedule with the same name repeats no slot.
- *
- * Each name has one key with the time up to which its slots are done. Beyond {@link rememberedMax} names, the keys with the oldest
- * times are deleted, and the newest of those times moves to the key with the empty name, which then counts for all names.
  */
 
 import type { Compare } from "@quorate/etcd-api";
@@ -34,7 +31,12 @@ const writesPerCount = 200;
 /** A store allows 128 operations in a transaction by default. */
 const deletionsMax = 100;
 
-/** See the top of this file. All methods throw ClientError. */
+/**
+ * Reads and writes the time up to which a deleted schedule's slots are done. All methods throw ClientError.
+ *
+ * Each name has one key with the time up to which its slots are done. Beyond {@link rememberedMax} names, the keys with the oldest
+ * times are deleted, and the newest of those times moves to the key with the empty name, which then counts for all names.
+ */
 export class FinishedNames {
   private readonly coordinator: Coordinator;
   private readonly folder: string;

@@ -52,7 +52,7 @@ export type Claim = {
 const overdueMs = 60_000;
 const detailLengthMax = 200;
 
-/** See the top of this file. */
+/** Calls the job for one attempt, and keeps its signal and its outcome. */
 export class LocalRun {
   readonly run: ActiveRun;
   /** Null until the job has returned, or has been given up for a whole TTL. */

@@ -1,8 +1,5 @@
 /**
  * Bounds how many runs a replica has at once. A run is claimed only with a granted turn, so one that waits stays in the store, for any replica.
- *
- * Each handler has a queue, and the declared schedules share one, so stalled jobs hold up only their own queue. For the same reason,
- * a queue may have one run even if the memory budget is full.
  */
 
 import type { Coordinator } from "../coordinator.ts";
@@ -21,7 +18,12 @@ export type Turn = {
 /** The heap that a run takes with its claim, its writes and a stored schedule's runner, but without the job's own data. */
 const runBytes = 20_000;
 
-/** See the top of this file. */
+/**
+ * Grants turns to start a run, up to a limit of concurrent runs.
+ *
+ * Each handler has a queue, and the declared schedules share one, so stalled jobs hold up only their own queue. For the same reason,
+ * a queue may have one run even if the memory budget is full.
+ */
 export class RunQueue {
   private readonly coordinator: Coordinator;
   /** The next turn is last. */

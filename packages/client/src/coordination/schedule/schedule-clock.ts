@@ -26,7 +26,7 @@ const jumpMsMin = 5_000;
 /** The members' clocks may be the wrong ones, and be corrected. */
 const recheckMs = 30_000;
 
-/** See the top of this file. */
+/** Supplies the time by which slots are due, and detects a wall clock that is far ahead. */
 export class ScheduleClock {
   private readonly deps: ScheduleClockDeps;
   private latest: Check | null = null;

@@ -22,7 +22,7 @@ const decoder = new TextDecoder();
 /** The first part of a schedule's keys. */
 export type ScheduleKind = "schedule" | "stored-schedule";
 
-/** See the top of this file. A schedule is named by the prefix of its keys. */
+/** Gives many schedules one mirror of their keys and one queue of writes. A schedule is named by the prefix of its keys. */
 export class ScheduleHub {
   readonly writes: WriteBatcher;
   /** The start of all its keys. */

@@ -54,7 +54,7 @@ type WriteOptions = Pick<InnerOptions, "repeatable" | "onUnknown">;
 
 const decoder = new TextDecoder();
 
-/** See the top of this file. All methods throw ClientError. */
+/** One schedule's record in the store. All methods throw ClientError. */
 export class ScheduleRecord {
   readonly subject: string;
   private readonly deps: RecordDeps;

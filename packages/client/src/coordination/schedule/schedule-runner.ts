@@ -118,7 +118,7 @@ const ranksMax = 3;
 /** The reason that `abort()` would create for each runner, with a costly stack trace. */
 const finishedReason = new DOMException("This operation was aborted", "AbortError");
 
-/** See the top of this file. */
+/** Claims one schedule's due slots for this replica, starts their jobs and records the outcomes. */
 export class ScheduleRunner {
   /** Aborted when the stop is complete, or the client closed. */
   readonly closed: AbortSignal;

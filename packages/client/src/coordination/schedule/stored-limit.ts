@@ -1,11 +1,5 @@
 /**
  * The limit on the number of stored schedules, each of which every replica with a handler keeps in memory.
- *
- * A count scans all their keys, so it is not made for each new schedule. Every new schedule takes a revision, so the last count plus
- * the revisions since then is an upper bound.
- *
- * That leaves out the writes that other clients have in flight. So each new schedule also writes one empty key, whose version thus counts
- * them, and the store compares that version with the room that was left at the count.
  */
 
 import type { Compare } from "@quorate/etcd-api";
@@ -24,7 +18,15 @@ const uncounted = { count: Number.POSITIVE_INFINITY, revision: 0, version: 0 };
 const storedMax = 20_000;
 const decoder = new TextDecoder();
 
-/** See the top of this file. */
+/**
+ * Admits a new stored schedule only while their number is below the limit.
+ *
+ * A count scans all their keys, so it is not made for each new schedule. Every new schedule takes a revision, so the last count plus
+ * the revisions since then is an upper bound.
+ *
+ * That leaves out the writes that other clients have in flight. So each new schedule also writes one empty key, whose version thus counts
+ * them, and the store compares that version with the room that was left at the count.
+ */
 export class StoredLimit {
   private readonly caller: Caller;
   private readonly writes = new Set<Promise<unknown>>();

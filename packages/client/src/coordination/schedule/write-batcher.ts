@@ -25,7 +25,7 @@ const inFlightMax = 4;
 /** A store allows 128 operations by default, for the batch and its largest write together. A write has at most 66. */
 const batchMax = 32;
 
-/** See the top of this file. Each schedule has only a few writes in the queue. */
+/** Queues the writes of schedules, and sends those that wait in one transaction. Each schedule has only a few writes in the queue. */
 export class WriteBatcher {
   private readonly coordinator: Coordinator;
   private readonly queue = new Set<Queued>();
