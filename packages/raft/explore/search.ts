@@ -10,7 +10,16 @@ import { type Start, type Step, writeScript } from "./script.ts";
 import { type Effect, type Site, Sites } from "./sites.ts";
 import { StateTable } from "./state-table.ts";
 
-/** How often each kind of input may happen, in all members together; at most 7 times. Default 0. */
+/**
+ * How often each kind of input may happen, in all members together; at most 7 times. Default 0.
+ *
+ * - `campaign`: a member starts an election or a pre-vote, at any moment. Each adds at most one term.
+ * - `propose`, `heartbeat`, `transfer`: at a leader. Each leader also appends its empty entry.
+ * - `crash`: a member loses its memory, and starts again.
+ * - `read`: a read at any member. `forward`: the arrival of a forwarded one.
+ * - `change`: a joint change that leaves any one of the voters, and its automatic end.
+ * - `compact`: a member makes a snapshot, and drops its log.
+ */
 export type Limits = { readonly [Kind in (typeof limited)[number]]?: number };
 
 /** The bounds of one search. */

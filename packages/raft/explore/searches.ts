@@ -1,6 +1,6 @@
 /**
  * The searches of `npm run explore`. The number of states grows by a factor of ten to a hundred with each further input, so each search
- * spends its limits on one subject. The core's README has their sizes.
+ * spends its limits on one subject. The core's README has the results.
  */
 
 import type { Bounds, Limits } from "./search.ts";
