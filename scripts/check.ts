@@ -33,7 +33,7 @@ const steps: readonly Step[] = [
   { name: "tidy", command: process.execPath, args: ["scripts/tidy.ts"] },
   typeCheck("types", "tsconfig.json"),
   // Code that must run without Node has its own project, which lacks Node's types.
-  ...globSync("packages/*/src/**/tsconfig.json", { cwd: root })
+  ...globSync("{packages,verification}/*/src/**/tsconfig.json", { cwd: root })
     .toSorted()
     .map((project) =>
       typeCheck(`types of ${basename(dirname(project).replace(/.src$/, ""))} alone`, project),

@@ -15,7 +15,7 @@ const secondsDefault = "30";
 
 /** The file of each target, by its name. */
 function findTargets(): ReadonlyMap<string, string> {
-  const files = globSync("packages/*/test/*fuzz.test.ts", { cwd: root }).toSorted();
+  const files = globSync("{packages,verification}/*/test/*fuzz.test.ts", { cwd: root }).toSorted();
   return new Map(
     files.flatMap((file) =>
       [...readFileSync(join(root, file), "utf8").matchAll(/^fuzz\(\s*"([\w-]+)"/gm)].map(

@@ -1,7 +1,7 @@
 /**
  * Runs tests with Node's test runner: `npm test -- [OPTION]… [NAME | PATH]…`.
  *
- * Without arguments it runs the unit tests. A name selects `packages/NAME` and `tests/NAME`.
+ * Without arguments it runs the unit tests. A name selects `packages/NAME`, `verification/NAME` and `tests/NAME`.
  *
  * - `--integration` runs only the files in `tests/`, those of the simulators and the archive, and the packages' long tests.
  * - `--drills` runs the files of both suites that have long variants, with those variants enabled. Those that need the whole
@@ -85,7 +85,7 @@ function prepareCoverage(): string[] {
   mkdirSync(join(root, "coverage"), { recursive: true });
   return [
     "--experimental-test-coverage",
-    "--test-coverage-include=packages/*/src/**",
+    "--test-coverage-include={packages,verification}/*/src/**",
     "--test-reporter-destination=stdout",
     "--test-reporter=lcov",
     "--test-reporter-destination=coverage/lcov.info",

@@ -7,10 +7,10 @@ import { recordedTimes } from "./test-records.ts";
 const root = resolve(import.meta.dirname, "..");
 
 /** The folders with test files. */
-export const testFolders = ["packages", "scripts", "bench", "examples", "tests"];
+export const testFolders = ["packages", "verification", "scripts", "bench", "examples", "tests"];
 
 /** The tests of these packages simulate whole clusters, so they span most other packages. */
-const simulatedFolders = ["packages/archive", "packages/sim", "packages/stack-sim"];
+const simulatedFolders = ["packages/archive", "verification/sim", "verification/stack-sim"];
 const integrationFolders = ["tests", ...simulatedFolders];
 
 /** Sustained loads, large data and exhaustive searches. Each takes about five seconds of CPU time, or more. */
@@ -66,11 +66,11 @@ export function testsAt(path: string): string[] {
 }
 
 /**
- * The test files of a path, or else of `packages/NAME` and `tests/NAME`.
+ * The test files of a path, or else of `packages/NAME`, `verification/NAME` and `tests/NAME`.
  * @throws Error if there are none
  */
 export function findTests(target: string): string[] {
-  const named = [resolve(root, "packages", target), resolve(root, "tests", target)];
+  const named = ["packages", "verification", "tests"].map((folder) => resolve(root, folder, target));
   const paths = existsSync(target) ? [resolve(target)] : named.filter(existsSync);
   if (paths.length === 0) throw new Error(`no package, folder or file "${target}"`);
   const files = paths.flatMap(testsAt);
@@ -90,7 +90,7 @@ export function sourcesOf(file: string): string[] {
     for (const [, path = ""] of source.matchAll(/ from "([^"]+)";$/gm)) {
       if (path.startsWith(".") && !path.includes("/src/")) modules.add(resolve(dirname(module), path));
       if (path.startsWith("@quorate/testkit/"))
-        modules.add(resolve(root, `${path.replace("@quorate", "packages")}.ts`));
+        modules.add(resolve(root, `${path.replace("@quorate", "verification")}.ts`));
     }
   }
   return sources;

@@ -53,7 +53,7 @@ function stage({ pages, images }: Site, sidebar: readonly Group[]): void {
   for (const image of images) cpSync(join(root, image), join(pagesDir, image));
   cpSync(join(root, "packages/dashboard/src/page/icon.svg"), join(pagesDir, "public/icon.svg"));
   const playgroundDir = join(pagesDir, "public", dirname(playground));
-  run(process.execPath, ["packages/sim/scripts/build-playground.ts", playgroundDir], root);
+  run(process.execPath, ["verification/sim/scripts/build-playground.ts", playgroundDir], root);
 }
 
 function configOf({ pages }: Site, sidebar: readonly Group[], base: string): object {

@@ -45,7 +45,7 @@ export function readSidebar(root: string, { pages }: Site): Group[] {
   return [
     ...groups,
     remaining("More", false, /^docs\//),
-    remaining("Package design", true, /^packages\/[^/]+\/(?:src\/[^/]+\/)?README\.md$/),
+    remaining("Package design", true, /^(?:packages|verification)\/(?:[^/]+\/)?(?:src\/[^/]+\/)?README\.md$/),
   ].filter(({ items }) => items.length > 0);
 }
 

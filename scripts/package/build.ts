@@ -47,7 +47,7 @@ async function buildPackage(): Promise<void> {
 if (isWanted()) await buildPackage();
 else {
   linkExamples(root);
-  spawnSync(process.execPath, ["packages/sim/scripts/build-playground.ts"], {
+  spawnSync(process.execPath, ["verification/sim/scripts/build-playground.ts"], {
     cwd: root,
     stdio: "inherit",
   });

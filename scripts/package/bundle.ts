@@ -32,7 +32,7 @@ const buildModule = join(root, "packages/foundation/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
 const pageModules = new Map([
   [join(root, "packages/dashboard/src/built-page.ts"), "./page-dashboard.cjs"],
-  [join(root, "packages/sim/src/playground/built-page.ts"), "./page-playground.cjs"],
+  [join(root, "verification/sim/src/playground/built-page.ts"), "./page-playground.cjs"],
 ]);
 
 /** All bundles share one file for each page. */
@@ -100,7 +100,7 @@ function placeUrls(programs: Map<string, string>, folders: Set<string>, isScan: 
   return {
     name: "urls",
     setup(setup) {
-      setup.onLoad({ filter: /packages[\\/][^\\/]+[\\/]src[\\/].*\.ts$/ }, load);
+      setup.onLoad({ filter: /(?:packages|verification)[\\/][^\\/]+[\\/]src[\\/].*\.ts$/ }, load);
     },
   };
 }

@@ -87,5 +87,5 @@ function findTarget(file: string, specifier: string, modules: ReadonlyMap<string
 
 /** The path of a source file's declarations below `dist/types`. */
 function declarationFileOf(source: string): string {
-  return source.slice("packages/".length).replace(/\.ts$/, ".d.ts");
+  return source.replace(/\.ts$/, ".d.ts");
 }

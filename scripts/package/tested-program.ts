@@ -31,9 +31,9 @@ const keptMs = 24 * 60 * 60 * 1000;
 /** Covers everything that the bundle can depend on, but not the tests. */
 function hashSources(): string {
   const hash = createHash("sha256").update(`${process.version} ${readCommit()}`);
-  const files = globSync(["{packages,api,docs,examples,scripts/package}/**", "*.json"], {
+  const files = globSync(["{packages,verification,api,docs,examples,scripts/package}/**", "*.json"], {
     cwd: root,
-    exclude: ["**/node_modules", "packages/*/test"],
+    exclude: ["**/node_modules", "{packages,verification}/*/test"],
   });
   for (const file of files.toSorted())
     if (statSync(join(root, file)).isFile()) hash.update(file).update(readFileSync(join(root, file)));

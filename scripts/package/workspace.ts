@@ -3,7 +3,7 @@
  */
 
 import { existsSync, globSync, readFileSync } from "node:fs";
-import { basename, dirname, join, posix } from "node:path";
+import { dirname, join, posix, sep } from "node:path";
 
 type Manifest = {
   readonly name: string;
@@ -20,8 +20,8 @@ export function readModules(root: string): ReadonlyMap<string, string> {
   return new Map(
     readManifests(root).flatMap(({ folder, manifest }) =>
       Object.entries(manifest.exports ?? {})
-        .filter(([, path]) => path.startsWith("./src/") && existsSync(join(root, "packages", folder, path)))
-        .map(([key, path]) => [`${manifest.name}${key.slice(1)}`, posix.join("packages", folder, path)]),
+        .filter(([, path]) => path.startsWith("./src/") && existsSync(join(root, folder, path)))
+        .map(([key, path]) => [`${manifest.name}${key.slice(1)}`, posix.join(folder, path)]),
     ),
   );
 }
@@ -68,10 +68,10 @@ export function readPeers(root: string): readonly string[] {
 }
 
 function readManifests(root: string): { readonly folder: string; readonly manifest: Manifest }[] {
-  return globSync("packages/*/package.json", { cwd: root })
+  return globSync("{packages,verification}/*/package.json", { cwd: root })
     .sort()
     .map((file) => ({
-      folder: basename(dirname(file)),
+      folder: dirname(file).replaceAll(sep, "/"),
       manifest: JSON.parse(readFileSync(join(root, file), "utf8")) as Manifest,
     }));
 }

@@ -49,11 +49,11 @@ export function checkPackageCycles(tree: Tree): Finding[] {
     const { folder, area } = placeOf(file);
     if (folder !== null && area === "src") for (const { specifier } of imports) add(folder, specifier);
   }
-  return tree.packages.flatMap(({ folder }) => {
+  return tree.packages.flatMap(({ folder, path }) => {
     const cycle = shortestCycle(neighbours, folder);
     if (cycle === null) return [];
     return {
-      file: `packages/${folder}/package.json`,
+      file: `${path}/package.json`,
       line: 1,
       rule: "package-cycle",
       message: `packages depend on each other in a cycle: ${cycle.join(" → ")}.`,

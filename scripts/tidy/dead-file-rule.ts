@@ -17,7 +17,7 @@ export function checkDeadFiles(tree: Tree): Finding[] {
     for (const { specifier } of tree.sources.get(file)?.imports ?? []) {
       if (specifier.startsWith(".")) waiting.push(posix.join(posix.dirname(file), specifier));
       else if (specifier.startsWith("@quorate/testkit/fixtures/"))
-        waiting.push(`${specifier.replace("@quorate", "packages")}.ts`);
+        waiting.push(`${specifier.replace("@quorate", "verification")}.ts`);
     }
   }
   const remedy =
@@ -37,7 +37,7 @@ function isEntry(file: string): boolean {
 /** Files that a package exports, installs as a command or substitutes in a browser, and those that an npm script runs. */
 function entriesOfManifests(tree: Tree): string[] {
   const manifests = [{ base: "", manifest: tree.manifest }];
-  for (const { folder, manifest } of tree.packages) manifests.push({ base: `packages/${folder}`, manifest });
+  for (const { path, manifest } of tree.packages) manifests.push({ base: path, manifest });
   return manifests.flatMap(({ base, manifest }) => [
     ...Object.values({ ...manifest.exports, ...manifest.bin, ...manifest.browser })
       .filter((path) => typeof path === "string")

@@ -24,8 +24,8 @@ export function checkImports(tree: Tree): Finding[] {
 
 /** Findings about every package's manifest: dependencies that the layering forbids, or that nothing declares. */
 export function checkManifests(tree: Tree): Finding[] {
-  return tree.packages.flatMap(({ folder, manifest }) => {
-    const file = `packages/${folder}/package.json`;
+  return tree.packages.flatMap(({ folder, path, manifest }) => {
+    const file = `${path}/package.json`;
     const layer = layers.get(folder);
     if (layer === undefined) {
       const message = `package "${folder}" has no layering rules.`;
@@ -81,7 +81,7 @@ function checkImport(tree: Tree, at: Import): Finding | null {
 
 /** Integration tests, benchmarks and shared fixtures may use the sources of any package, but not its tests. */
 function isCrossPackage(file: string): boolean {
-  return /^(?:tests|bench|packages\/testkit\/fixtures)\//.test(file);
+  return /^(?:tests|bench|verification\/testkit\/fixtures)\//.test(file);
 }
 
 function checkRelative(at: Import): Finding | null {
@@ -180,7 +180,7 @@ function checkDeclared(tree: Tree, at: Import, folder: string, name: string): Fi
   const own = tree.packages.find((one): one is Package => one.folder === folder);
   if (own !== undefined && name in dependenciesOf(own.manifest)) return null;
   return {
-    ...describe(at, "undeclared", `is not in packages/${folder}/package.json.`),
+    ...describe(at, "undeclared", `is not in ${own?.path ?? folder}/package.json.`),
     remedy: `add "${name}" to its dependencies.`,
   };
 }

@@ -21,10 +21,10 @@ export function checkNames(tree: Tree): Finding[] {
     const odd = parts.find((part) => !kebabCase.test(part));
     if (odd !== undefined) add("name", `"${odd}" is not in kebab case.`, "use lower case and hyphens.");
     const isIndex =
-      /^packages\/[^/]+\/src\/index\.ts$/.test(file) ||
+      /^(?:packages|verification)\/[^/]+\/src\/index\.ts$/.test(file) ||
       (file.endsWith("/index.ts") &&
-        tree.packages.some(({ folder, manifest }) =>
-          Object.values(manifest.exports ?? {}).includes(file.replace(`packages/${folder}`, ".")),
+        tree.packages.some(({ path, manifest }) =>
+          Object.values(manifest.exports ?? {}).includes(file.replace(path, ".")),
         ));
     if (facts.isBarrel && !isIndex) {
       add(
@@ -34,9 +34,9 @@ export function checkNames(tree: Tree): Finding[] {
       );
     }
   }
-  for (const { folder } of tree.packages) {
-    if (tree.files.includes(`packages/${folder}/README.md`)) continue;
-    const file = `packages/${folder}/package.json`;
+  for (const { path } of tree.packages) {
+    if (tree.files.includes(`${path}/README.md`)) continue;
+    const file = `${path}/package.json`;
     const remedy = "write one: the design, the invariants, the caveats.";
     findings.push({ file, line: 1, rule: "readme", message: "the package has no README.md.", remedy });
   }

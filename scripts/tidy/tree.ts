@@ -3,7 +3,7 @@
  */
 
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, posix } from "node:path";
 import { readSources, type SourceFacts } from "./source.ts";
 
 /** The parts of a package.json that rules read. */
@@ -20,8 +20,8 @@ export type Manifest = {
   readonly scripts?: Readonly<Record<string, string>>;
 };
 
-/** One workspace package; `folder` is its name below `packages/`. */
-export type Package = { readonly folder: string; readonly manifest: Manifest };
+/** One workspace package; `folder` is its name below `packages/` or `verification/`, and `path` includes that. */
+export type Package = { readonly folder: string; readonly path: string; readonly manifest: Manifest };
 
 /** The input of the rules. Paths are relative to the root, with forward slashes. */
 export type Tree = {
@@ -62,11 +62,12 @@ export function readTree(root: string): Tree {
     return text;
   };
   const packages = files.flatMap((file) => {
-    const folder = /^packages\/([^/]+)\/package\.json$/.exec(file)?.[1];
-    return folder === undefined ? [] : [{ folder, manifest: JSON.parse(textOf(file)) as Manifest }];
+    const { folder, area } = placeOf(file);
+    if (folder === null || area !== "package.json") return [];
+    return [{ folder, path: posix.dirname(file), manifest: JSON.parse(textOf(file)) as Manifest }];
   });
   const sourceFiles = files.filter(
-    (file) => file.endsWith(".ts") && /^(?:packages|tests|bench|scripts|examples)\//.test(file),
+    (file) => file.endsWith(".ts") && /^(?:packages|verification|tests|bench|scripts|examples)\//.test(file),
   );
   return {
     root,
@@ -80,7 +81,7 @@ export function readTree(root: string): Tree {
 
 /** Returns a file's package and subfolder. */
 export function placeOf(file: string): Place {
-  const match = /^packages\/([^/]+)\/([^/]+)/.exec(file);
+  const match = /^(?:packages|verification)\/([^/]+)\/([^/]+)/.exec(file);
   if (match !== null) return { folder: match[1] as string, area: match[2] as string };
   return { folder: null, area: file.split("/")[0] as string };
 }

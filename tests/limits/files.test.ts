@@ -20,7 +20,7 @@ import { readSettings } from "../../packages/daemon/src/settings/settings.ts";
 import { withRegularFile } from "../../packages/operations/src/files/input-file.ts";
 import type * as ImportSource from "../../packages/operations/src/transfer/import-source.ts";
 import { readKeys } from "../../packages/server/src/encryption/key-file.ts";
-import { expandParameters } from "../../packages/sim/src/scenario/parameters.ts";
+import { expandParameters } from "../../verification/sim/src/scenario/parameters.ts";
 import { makeKeys, makeRevocationList } from "../../packages/transport/src/certificates/certificate-maker.ts";
 import {
   CredentialFiles,

@@ -6,7 +6,7 @@
  * The others have closed their connections to it by then. Whether they are back within that timeout depends on the
  * machine's load, so this test fixes the worst case: they are stopped until it has timed out. The usual case, in
  * which it starts no election at all, is tested in virtual time by
- * `packages/stack-sim/test/paused-leader.test.ts`.
+ * `verification/stack-sim/test/paused-leader.test.ts`.
  */
 
 import assert from "node:assert/strict";

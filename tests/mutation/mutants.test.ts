@@ -8,7 +8,7 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { describe, it } from "node:test";
 import { makeExperiment, withTypedRuns } from "@quorate/sim";
-import { stackInvariants } from "../../packages/stack-sim/src/all-workloads.ts";
+import { stackInvariants } from "../../verification/stack-sim/src/all-workloads.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { killerOf } from "./campaigns.ts";
 import { loadMutants, MutantError, mutantFlag, mutate, parseMutant, root } from "./mutant.ts";

@@ -22,8 +22,8 @@ export function documentsIn(cwd: string): string[] {
     [
       "*.md",
       "{docs,deploy}/**/*.md",
-      "packages/*/README.md",
-      "packages/*/src/*/README.md",
+      "{packages,verification}/*/README.md",
+      "{packages,verification}/*/src/*/README.md",
       "examples/**/README.md",
     ],
     {

@@ -9,9 +9,9 @@ import { RandomStreams } from "@quorate/sim";
 import { ClusterRun, type Recorder, type Workload } from "@quorate/stack-sim";
 import { until } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
-import { KeyUser } from "../../packages/stack-sim/src/workloads/keys/key-user.ts";
-import { Ledger, ledgerInvariants } from "../../packages/stack-sim/src/workloads/keys/ledger.ts";
-import { Watcher } from "../../packages/stack-sim/src/workloads/keys/watchers.ts";
+import { KeyUser } from "../../verification/stack-sim/src/workloads/keys/key-user.ts";
+import { Ledger, ledgerInvariants } from "../../verification/stack-sim/src/workloads/keys/ledger.ts";
+import { Watcher } from "../../verification/stack-sim/src/workloads/keys/watchers.ts";
 import { findLeader } from "../support/leader.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runSeed } from "../../packages/sim/src/campaign/campaign.ts";
-import { decideVerdict } from "../../packages/sim/src/campaign/final-verdict.ts";
-import { allCheckers } from "../../packages/sim/src/invariants/all-checkers.ts";
-import { findScenarios, scenarioNames } from "../../packages/sim/src/scenario/built-in-scenarios.ts";
+import { runSeed } from "../../verification/sim/src/campaign/campaign.ts";
+import { decideVerdict } from "../../verification/sim/src/campaign/final-verdict.ts";
+import { allCheckers } from "../../verification/sim/src/invariants/all-checkers.ts";
+import { findScenarios, scenarioNames } from "../../verification/sim/src/scenario/built-in-scenarios.ts";
 
 const plansMax = 6;
 

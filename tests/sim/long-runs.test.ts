@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runPlan } from "../../packages/sim/src/campaign/campaign.ts";
-import type { RunReport } from "../../packages/sim/src/campaign/simulation.ts";
-import { allCheckers } from "../../packages/sim/src/invariants/all-checkers.ts";
-import { describeVerdict } from "../../packages/sim/src/invariants/verdict.ts";
-import { swarmPlan } from "../../packages/sim/src/plan/swarm.ts";
+import { runPlan } from "../../verification/sim/src/campaign/campaign.ts";
+import type { RunReport } from "../../verification/sim/src/campaign/simulation.ts";
+import { allCheckers } from "../../verification/sim/src/invariants/all-checkers.ts";
+import { describeVerdict } from "../../verification/sim/src/invariants/verdict.ts";
+import { swarmPlan } from "../../verification/sim/src/plan/swarm.ts";
 
 async function run(flavour: string, seed: number): Promise<RunReport> {
   const report = await runPlan(swarmPlan(seed, { flavour }), { checkers: allCheckers });

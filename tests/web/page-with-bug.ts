@@ -1,4 +1,4 @@
-import { readPage } from "../../packages/sim/src/playground/built-page.ts";
+import { readPage } from "../../verification/sim/src/playground/built-page.ts";
 
 /** The playground, built from sources that contain a bug. */
 export function playgroundWithBug({
