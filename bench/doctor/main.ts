@@ -17,7 +17,7 @@ import {
   runPlan,
   scenarioNames,
 } from "@quorate/sim";
-import { logMembers } from "../../packages/cli/src/sim/member-logs.ts";
+import { logMembers } from "../../verification/commands/src/sim/member-logs.ts";
 
 /** The doctor's rules that correctly identify each fault; null if the fault leaves no trace in any member's log. */
 const expectedRules: Readonly<Partial<Record<Fault["kind"], readonly string[] | null>>> = {

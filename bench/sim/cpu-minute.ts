@@ -3,10 +3,10 @@
  */
 
 import { describeVerdict } from "@quorate/sim";
-import { coverageReport } from "../../packages/cli/src/sim/line-coverage/coverage-report.ts";
-import { campaignRuns, rising } from "../../packages/cli/src/sim/run-campaign.ts";
-import type { PoolCoverage } from "../../packages/cli/src/sim/worker-pool.ts";
 import { loadDefaultTask } from "../../tests/mutation/campaigns.ts";
+import { coverageReport } from "../../verification/commands/src/sim/line-coverage/coverage-report.ts";
+import { campaignRuns, rising } from "../../verification/commands/src/sim/run-campaign.ts";
+import type { PoolCoverage } from "../../verification/commands/src/sim/worker-pool.ts";
 
 /** Prints the results as they come. Throws if a run fails. */
 export async function measureCpuMinute(): Promise<void> {

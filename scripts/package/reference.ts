@@ -62,7 +62,9 @@ function renderTable(heading: string, names: readonly PublishedName[]): string[]
   if (names.length === 0) return [];
   const rows = names.map(({ name, declaration: { file, doc } }) => {
     // Other packages export other things under the same names.
-    const anchor = /^packages\/(?:etcd-client|coordination|client|quorate)\//.test(file) ? anchorOf(name) : null;
+    const anchor = /^packages\/(?:etcd-client|coordination|client|quorate)\//.test(file)
+      ? anchorOf(name)
+      : null;
     const label = anchor === null ? `\`${name}\`` : `[\`${name}\`](options.md#${anchor})`;
     return `| ${label} | ${toMarkdown(firstSentence(doc))} |`;
   });

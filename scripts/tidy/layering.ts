@@ -55,16 +55,26 @@ const libraries = {
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   operations: layer("storage registry store-member archive etcd-api server client doctor"),
   quorate: layer("storage transport machine member store store-member etcd-api rpc server daemon client"),
+  terminal: layer("daemon operations"),
+};
+
+/** The packages of `verification/`. Of the product, only `cli` imports them. */
+const verification = {
   testkit: layer("budget raft transport store member store-member archive client"),
   sim: layer(`${serverStack} client discovery dashboard testkit`),
   "stack-sim": layer(
     `budget ${serverStack} archive dashboard daemon client discovery operations quorate testkit sim`,
   ),
+  commands: layer("raft daemon client terminal sim stack-sim"),
 };
 
 /** The rules of every package. tidy rejects a package that is not listed. */
 export const layers: ReadonlyMap<string, Layer> = new Map(
-  Object.entries({ ...libraries, cli: layer("", { imports: Object.keys(libraries) }) }),
+  Object.entries({
+    ...libraries,
+    ...verification,
+    cli: layer("", { imports: [...Object.keys(libraries), "sim", "commands"] }),
+  }),
 );
 
 /** Folders that the rest of their package knows only through an interface, each with the one package that may load it. */

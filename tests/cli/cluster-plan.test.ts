@@ -12,7 +12,7 @@ import {
   type PlanRequest,
   portsFrom,
 } from "../../packages/cli/src/cluster/cluster-plan.ts";
-import { CommandError } from "../../packages/cli/src/command-error.ts";
+import { CommandError } from "../../packages/terminal/src/command-error.ts";
 
 const request = (dataDir: string, more: Partial<PlanRequest> = {}): PlanRequest => ({
   dataDir,

@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { type ProcessTestbed, program, startTestbed } from "@quorate/testkit/fixtures/processes";
-import { restoreArguments } from "../../packages/cli/src/raw-arguments.ts";
+import { restoreArguments } from "../../packages/terminal/src/raw-arguments.ts";
 import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
 
 /** Converts byte strings, one character per byte, to the program's form of arguments. */

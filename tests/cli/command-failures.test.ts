@@ -10,8 +10,8 @@ import { describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { freePort, scratch } from "@quorate/testkit";
 import { CommanderError } from "commander";
-import { CommandError } from "../../packages/cli/src/command-error.ts";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
+import { CommandError } from "../../packages/terminal/src/command-error.ts";
 import { commandNames, Shell, startCluster } from "../support/command-cluster-fixture.ts";
 import { isDrill } from "../support/drill.ts";
 

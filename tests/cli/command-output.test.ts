@@ -15,8 +15,8 @@ import {
   parseEndpoints,
 } from "../../packages/cli/src/client-commands/connection-flags.ts";
 import { byteSize, quote } from "../../packages/cli/src/client-commands/output/go-text.ts";
-import { ProgressBar } from "../../packages/cli/src/terminal/progress.ts";
-import { drawTable } from "../../packages/cli/src/terminal/table.ts";
+import { ProgressBar } from "../../packages/terminal/src/progress.ts";
+import { drawTable } from "../../packages/terminal/src/table.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 test("durations are read and written as Go does", () => {

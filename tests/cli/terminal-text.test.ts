@@ -9,7 +9,7 @@ import { shellWord } from "@quorate/foundation";
 import { isInstalled, scratch } from "@quorate/testkit";
 import { run } from "@quorate/testkit/fixtures/processes";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { textOfBytes } from "../../packages/cli/src/raw-arguments.ts";
+import { textOfBytes } from "../../packages/terminal/src/raw-arguments.ts";
 import { type CommandResult, type RunOptions, runCommand } from "../support/run-client-command.ts";
 
 /** Sets the window's title, turns red, starts a sequence in 8 bits, and reverses the line. */

@@ -10,7 +10,7 @@ import type { Plan } from "@quorate/sim";
 import { scratch, until } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
-import { logFiles, logMembers } from "../../packages/cli/src/sim/member-logs.ts";
+import { logFiles, logMembers } from "../../verification/commands/src/sim/member-logs.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
 

@@ -15,12 +15,10 @@ import { readTxnScript } from "../../packages/cli/src/client-commands/keys/txn-s
 import { LineReader } from "../../packages/cli/src/client-commands/line-reader.ts";
 import { readBaseline } from "../../packages/cli/src/client-commands/recovery/baseline-file.ts";
 import { promptPassword } from "../../packages/cli/src/client-commands/users/password-prompt.ts";
-import { readScenarioFile } from "../../packages/cli/src/sim/scenario-file.ts";
 import { readSettings } from "../../packages/daemon/src/settings/settings.ts";
 import { withRegularFile } from "../../packages/operations/src/files/input-file.ts";
 import type * as ImportSource from "../../packages/operations/src/transfer/import-source.ts";
 import { readKeys } from "../../packages/server/src/encryption/key-file.ts";
-import { expandParameters } from "../../verification/sim/src/scenario/parameters.ts";
 import { makeKeys, makeRevocationList } from "../../packages/transport/src/certificates/certificate-maker.ts";
 import {
   CredentialFiles,
@@ -28,6 +26,8 @@ import {
 } from "../../packages/transport/src/certificates/credential-files.ts";
 import { pemOf } from "../../packages/transport/src/certificates/der.ts";
 import { keepSelfSigned } from "../../packages/transport/src/certificates/self-signed.ts";
+import { readScenarioFile } from "../../verification/commands/src/sim/scenario-file.ts";
+import { expandParameters } from "../../verification/sim/src/scenario/parameters.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { runCapped } from "./kit.ts";
 

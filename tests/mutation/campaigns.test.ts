@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { makeCampaignOptions } from "../../packages/cli/src/sim/experiment.ts";
+import { makeCampaignOptions } from "../../verification/commands/src/sim/experiment.ts";
 import { loadDefaultTask } from "./campaigns.ts";
 
 test("the mutants' campaign has the kinds of runs of quorate sim", async () => {

@@ -9,10 +9,10 @@ import {
   makeCampaignOptions,
   type SimTask,
   UnhandledRejections,
-} from "../../packages/cli/src/sim/experiment.ts";
-import { registerSim } from "../../packages/cli/src/sim/register-sim.ts";
-import { campaignRuns, rising } from "../../packages/cli/src/sim/run-campaign.ts";
-import type { SimOptions } from "../../packages/cli/src/sim/sim-options.ts";
+} from "../../verification/commands/src/sim/experiment.ts";
+import { registerSim } from "../../verification/commands/src/sim/register-sim.ts";
+import { campaignRuns, rising } from "../../verification/commands/src/sim/run-campaign.ts";
+import type { SimOptions } from "../../verification/commands/src/sim/sim-options.ts";
 import { type Mutant, mutantFlag } from "./mutant.ts";
 
 /** The result of one mutant's campaign. `kill` is null if the mutant survived. */

@@ -40,7 +40,14 @@ export type TestVerdict = {
 type Failure = { readonly index: number; readonly name: string };
 
 /** The other integration tests run the product in child processes, which load no mutant. */
-const foldersDefault = ["packages", "verification", "tests/archive", "tests/client", "tests/member", "tests/server"];
+const foldersDefault = [
+  "packages",
+  "verification",
+  "tests/archive",
+  "tests/client",
+  "tests/member",
+  "tests/server",
+];
 const cacheFolder = join(root, "node_modules/.cache/quorate/coverage");
 /** The number of test files in one process. */
 const batchFiles = 12;

@@ -4,7 +4,7 @@
 
 import { availableParallelism } from "node:os";
 import { Command, InvalidArgumentError } from "commander";
-import { wholeNumber } from "../../packages/cli/src/sim/register-sim.ts";
+import { wholeNumber } from "../../verification/commands/src/sim/register-sim.ts";
 import { describeTrial, loadDefaultTask, MutantCampaigns, replayArguments } from "./campaigns.ts";
 import { CoveringTests } from "./covering-tests.ts";
 import { exploreMutant } from "./explore-mutant.ts";

@@ -262,7 +262,8 @@ function describeWithHosts(): void {
   test("the documents' snippets and the examples compile", { timeout: 120_000 }, async () => {
     const withWorkspaceNames = documents.filter(
       (file) =>
-        !/^(?:packages|verification)\//.test(file) && readFileSync(join(root, file), "utf8").includes('"@quorate/'),
+        !/^(?:packages|verification)\//.test(file) &&
+        readFileSync(join(root, file), "utf8").includes('"@quorate/'),
     );
     assert.deepEqual(withWorkspaceNames, []);
     assert.equal(await compileSnippets({ folder, env }), "");

@@ -14,10 +14,10 @@ import type { Command } from "commander";
 import { registerClientCommands } from "../../packages/cli/src/client-commands/register-client-commands.ts";
 import { registerCluster } from "../../packages/cli/src/cluster/register-cluster.ts";
 import { registerCompletion } from "../../packages/cli/src/completion/register-completion.ts";
-import { registerLab } from "../../packages/cli/src/lab/register-lab.ts";
 import { makeProgram, registerVersion } from "../../packages/cli/src/program.ts";
+import { registerLab } from "../../packages/cli/src/register-lab.ts";
 import { registerServe } from "../../packages/cli/src/serve/register-serve.ts";
-import { registerSim } from "../../packages/cli/src/sim/register-sim.ts";
+import { registerSim } from "../../verification/commands/src/sim/register-sim.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 
@@ -48,7 +48,7 @@ test("every command and flag that a message mentions exists", () => {
   const wrong: string[] = [];
   let commands = 0;
   for (const file of globSync(
-    "{cli,client,daemon,doctor,server,member,storage,store,transport}/src/**/*.ts",
+    "{cli,terminal,../verification/commands,client,coordination,etcd-client,daemon,doctor,server,member,machine-member,storage,store,transport}/src/**/*.ts",
     {
       cwd: packages,
     },
@@ -56,9 +56,9 @@ test("every command and flag that a message mentions exists", () => {
     // Their flags are those of git and of Node.
     if (
       [
-        "cli/src/sim/commit.ts",
-        "cli/src/sim/worker-pool.ts",
-        "cli/src/serve/node-settings.ts",
+        "../verification/commands/src/sim/commit.ts",
+        "../verification/commands/src/sim/worker-pool.ts",
+        "daemon/src/node-settings.ts",
         "cli/src/serve/v8-settings.ts",
         "daemon/src/assembly/memory-gauge.ts",
         "cli/src/client-commands/doctor/read-logs.ts",

@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { makeExperiment } from "@quorate/sim";
 import { scratch } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
-import { loadScenarios } from "../../packages/cli/src/sim/run-scenarios.ts";
+import { loadScenarios } from "../../verification/commands/src/sim/run-scenarios.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
 const folder = scratch();

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { freePorts, Subprocess, scratch } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
-import { memberEnvironment, memberNodeFlags } from "../../packages/cli/src/serve/node-settings.ts";
+import { memberEnvironment, memberNodeFlags } from "../../packages/daemon/src/node-settings.ts";
 import { type Call, durableAt, readTrace, skip, straceInto } from "./syscall-trace.ts";
 
 describe("system calls of a server", { skip }, () => {

@@ -5,11 +5,11 @@
 
 import { CommanderError } from "commander";
 import { registerCluster } from "../../packages/cli/src/cluster/register-cluster.ts";
-import { CommandError } from "../../packages/cli/src/command-error.ts";
-import { ExitCode } from "../../packages/cli/src/exit-code.ts";
-import { registerLab } from "../../packages/cli/src/lab/register-lab.ts";
 import { makeProgram } from "../../packages/cli/src/program.ts";
-import { registerSim } from "../../packages/cli/src/sim/register-sim.ts";
+import { registerLab } from "../../packages/cli/src/register-lab.ts";
+import { CommandError } from "../../packages/terminal/src/command-error.ts";
+import { ExitCode } from "../../packages/terminal/src/exit-code.ts";
+import { registerSim } from "../../verification/commands/src/sim/register-sim.ts";
 
 /**
  * The exit code and error output of `quorate sim`, `quorate lab` or `quorate cluster`.

@@ -2,7 +2,7 @@
  * Exits when the reader of standard output has closed the pipe.
  */
 
-import { ExitCode } from "./exit-code.ts";
+import { ExitCode } from "@quorate/terminal/exit-code";
 
 /** 128 + SIGPIPE: what a shell reports for any program that is stopped by a closed pipe. */
 const brokenPipeCode = 141;

@@ -2,7 +2,7 @@
  * The entry point of the `quorate` command. It loads only the modules that the given command needs.
  */
 
-import { applyNodeSettings } from "./serve/node-settings.ts";
+import { applyNodeSettings } from "@quorate/daemon/node-settings";
 
 const words = process.argv.slice(2);
 if (words[0] === "serve") {

@@ -2,12 +2,12 @@
  * The root command: its help, its version and its exit handling.
  */
 
+import { ExitCode } from "@quorate/terminal/exit-code";
+import { writeError } from "@quorate/terminal/terminal-text";
 import { Command, CommanderError, Help } from "commander";
 import { endWithReader } from "./broken-pipe.ts";
-import { ExitCode } from "./exit-code.ts";
 import { followLauncher } from "./follow-launcher.ts";
 import { reportFailure } from "./report-failure.ts";
-import { writeError } from "./terminal-text.ts";
 
 const description =
   "Consensus for TypeScript. Run an etcd-compatible cluster, manage it, or operate an application that calls join().";

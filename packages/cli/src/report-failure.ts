@@ -4,9 +4,9 @@
 
 import { errorStack } from "@quorate/foundation";
 import { platformCauseOf } from "@quorate/foundation/platform-problems";
-import { CommandError } from "./command-error.ts";
-import { ExitCode } from "./exit-code.ts";
-import { writeError } from "./terminal-text.ts";
+import { CommandError } from "@quorate/terminal/command-error";
+import { ExitCode } from "@quorate/terminal/exit-code";
+import { writeError } from "@quorate/terminal/terminal-text";
 
 /** Prints an expected failure on one line, and any other with its stack. Returns the exit code. */
 export function reportFailure(error: unknown): ExitCode {

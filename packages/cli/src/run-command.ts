@@ -2,8 +2,8 @@
  * Runs the command that this process's arguments name.
  */
 
+import { rawArguments } from "@quorate/terminal/raw-arguments";
 import { runProgram } from "./program.ts";
-import { rawArguments } from "./raw-arguments.ts";
 import { makeSingleCommand } from "./single-command.ts";
 
 /** Sets the exit code. */

@@ -3,16 +3,16 @@
  * none of the client commands, which take longer to load than the member itself.
  */
 
+import { rejectInvalidText } from "@quorate/terminal/raw-arguments";
 import type { Command } from "commander";
 import { makeProgram } from "./program.ts";
-import { rejectInvalidText } from "./raw-arguments.ts";
 
 /** Commands that run members. */
 const memberCommands: ReadonlyMap<string, () => Promise<(program: Command) => void>> = new Map([
   ["serve", async () => (await import("./serve/register-serve.ts")).registerServe],
   ["cluster", async () => (await import("./cluster/register-cluster.ts")).registerCluster],
-  ["sim", async () => (await import("./sim/register-sim.ts")).registerSim],
-  ["lab", async () => (await import("./lab/register-lab.ts")).registerLab],
+  ["sim", async () => (await import("@quorate/commands/register-sim")).registerSim],
+  ["lab", async () => (await import("./register-lab.ts")).registerLab],
 ]);
 
 /**

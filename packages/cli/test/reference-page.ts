@@ -2,10 +2,10 @@
  * Renders docs/reference/commands.md from the program's commands, as `--help` describes them.
  */
 
+import { ExitCode } from "@quorate/terminal/exit-code";
 import type { Command, Option } from "commander";
 import { globalGroup } from "../src/client-commands/command-definition.ts";
 import { clientExitCode } from "../src/client-commands/command-failure.ts";
-import { ExitCode } from "../src/exit-code.ts";
 import { makeWholeProgram } from "../src/whole-program.ts";
 
 /** The command that checks the page, and regenerates it with `QUORATE_UPDATE=1`. */

@@ -34,7 +34,11 @@ export type Recipe = {
 };
 
 const root = resolve(import.meta.dirname, "../../..");
-const patterns = ["README.md", "{packages,verification}/*/README.md", "{docs,examples,deploy}/**/*.{md,yaml,yml}"];
+const patterns = [
+  "README.md",
+  "{packages,verification}/*/README.md",
+  "{docs,examples,deploy}/**/*.{md,yaml,yml}",
+];
 
 /** Scans YAML files and the YAML blocks of pages. @throws AssertionError if a manifest is not valid YAML */
 export function findRecipes(): Recipe[] {

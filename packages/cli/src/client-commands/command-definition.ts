@@ -7,8 +7,8 @@
  * among the arguments, which `watch` and `lock` need.
  */
 
+import { isText } from "@quorate/terminal/raw-arguments";
 import { Command } from "commander";
-import { isText } from "../raw-arguments.ts";
 import { type CommandContext, createContext, reportFailure } from "./command-context.ts";
 import { badArguments, badInput } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";

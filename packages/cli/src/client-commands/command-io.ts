@@ -5,7 +5,7 @@
 import { type Readable, Writable } from "node:stream";
 import { readBounded } from "@quorate/foundation/bounded-read";
 import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
-import { encodeLines } from "../terminal-text.ts";
+import { encodeLines } from "@quorate/terminal/terminal-text";
 import { badInput } from "./command-failure.ts";
 
 /** The streams, environment and signals of a command. */

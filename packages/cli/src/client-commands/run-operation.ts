@@ -3,7 +3,7 @@
  */
 
 import type * as operations from "@quorate/operations";
-import { ProgressBar } from "../terminal/progress.ts";
+import { ProgressBar } from "@quorate/terminal/progress";
 import { type CommandIo, interruptSignal } from "./command-io.ts";
 import { byteSize } from "./output/go-text.ts";
 

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { isSystemName, replaceFile } from "@quorate/storage";
-import { failure, usageError } from "../command-error.ts";
+import { failure, usageError } from "@quorate/terminal/command-error";
 
 /**
  * The configuration of a local cluster: names, ports and a token. It is chosen once and stored in the data directory,

@@ -1,8 +1,8 @@
 import { createInterface } from "node:readline";
+import { sameRequestMs } from "@quorate/daemon/stop-request";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
-import { failure } from "../command-error.ts";
+import { failure } from "@quorate/terminal/command-error";
 import { guardLines } from "../input-guard.ts";
-import { sameRequestMs } from "../serve/stop-request.ts";
 import { type ClusterCommand, commandOfLine, commandsOfKeys } from "./cluster-input.ts";
 import type { ClusterPlan, ConsulPorts } from "./cluster-plan.ts";
 import { LocalMember } from "./local-member.ts";

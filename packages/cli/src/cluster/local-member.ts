@@ -6,8 +6,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { childMemberEnvironment, memberNodeFlags } from "../serve/node-settings.ts";
-import { shutdownMessage } from "../serve/stop-request.ts";
+import { childMemberEnvironment, memberNodeFlags } from "@quorate/daemon/node-settings";
+import { shutdownMessage } from "@quorate/daemon/stop-request";
 import type { ClusterPlan, PlannedMember } from "./cluster-plan.ts";
 
 /** Receives the output and the exit of a member's process. */

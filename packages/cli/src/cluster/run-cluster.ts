@@ -3,7 +3,7 @@
  */
 
 import { readBoundedSync } from "@quorate/foundation/bounded-read";
-import { usageError } from "../command-error.ts";
+import { usageError } from "@quorate/terminal/command-error";
 import { findConsulPorts, openPlan, type PlanRequest } from "./cluster-plan.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { Screen } from "./screen.ts";

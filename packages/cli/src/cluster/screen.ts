@@ -4,8 +4,8 @@
  */
 
 import { stripVTControlCharacters } from "node:util";
-import { isColoured, isLive, type TerminalOutput } from "../terminal/capabilities.ts";
-import { escapeText } from "../terminal-text.ts";
+import { isColoured, isLive, type TerminalOutput } from "@quorate/terminal/capabilities";
+import { escapeText } from "@quorate/terminal/terminal-text";
 
 const hideCursor = "\u001b[?25l";
 const showCursor = "\u001b[?25h";

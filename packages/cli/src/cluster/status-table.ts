@@ -3,8 +3,8 @@
  */
 
 import { bytesText } from "@quorate/foundation";
-import { alignColumns, type TableStyle } from "../terminal/table.ts";
-import { escapeText } from "../terminal-text.ts";
+import { alignColumns, type TableStyle } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 import type { MemberStatus } from "./member-status.ts";
 
 /** A member as the table sees it. */

@@ -3,7 +3,7 @@
  */
 
 import { DaemonError } from "@quorate/daemon/config";
-import { ExitCode } from "../exit-code.ts";
+import { ExitCode } from "@quorate/terminal/exit-code";
 
 const exitCodes: Readonly<Record<DaemonError["kind"], ExitCode>> = {
   configuration: ExitCode.usage,

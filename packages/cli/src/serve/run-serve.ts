@@ -13,10 +13,10 @@ import {
   withExitReason,
 } from "@quorate/daemon/config";
 import { platformProblem } from "@quorate/foundation/platform-problems";
+import { CommandError, failure, invalidTextError } from "@quorate/terminal/command-error";
+import { isText, rawArguments } from "@quorate/terminal/raw-arguments";
 import { endWithReader } from "../broken-pipe.ts";
-import { CommandError, failure, invalidTextError } from "../command-error.ts";
 import { followLauncher } from "../follow-launcher.ts";
-import { isText, rawArguments } from "../raw-arguments.ts";
 import { reportFailure } from "../report-failure.ts";
 import { exitCodeOf } from "./daemon-exit-code.ts";
 

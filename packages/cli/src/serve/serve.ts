@@ -5,13 +5,13 @@
 import { flushCompileCache } from "node:module";
 import { isCodeCacheMissing, type Log, runDaemon, saveCodeCache } from "@quorate/daemon";
 import { type EarlyPorts, failureReasonOf, type Given } from "@quorate/daemon/config";
-import { ExitCode } from "../exit-code.ts";
+import { StopRequest } from "@quorate/daemon/stop-request";
+import { ExitCode } from "@quorate/terminal/exit-code";
+import { writeError } from "@quorate/terminal/terminal-text";
 import { isUnderInitShell } from "../follow-launcher.ts";
-import { writeError } from "../terminal-text.ts";
 import { readVersions } from "../version-text.ts";
 import { exitCodeOf } from "./daemon-exit-code.ts";
 import { trimHeapAfterCollections } from "./heap-trim.ts";
-import { StopRequest } from "./stop-request.ts";
 import { applyV8Settings } from "./v8-settings.ts";
 
 const shellWarning =

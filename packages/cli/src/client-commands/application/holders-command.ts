@@ -3,8 +3,8 @@
  */
 
 import { readReplica, readRequests } from "@quorate/client/key-layout";
+import type { Column } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import type { Column } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { messageOf } from "../command-failure.ts";

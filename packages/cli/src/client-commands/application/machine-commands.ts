@@ -5,9 +5,9 @@
 import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
 import type { Activated, CommandRow, MachineTools } from "@quorate/client/machine-tools";
 import { bytesText } from "@quorate/foundation";
+import type { Column, RowColour } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 import type { Command } from "commander";
-import type { Column, RowColour } from "../../terminal/table.ts";
-import { escapeText } from "../../terminal-text.ts";
 import type { CommandContext } from "../command-context.ts";
 import {
   type CommandInput,

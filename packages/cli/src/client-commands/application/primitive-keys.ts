@@ -4,8 +4,8 @@
 
 import type { KeyValue } from "@quorate/client";
 import { completePrefix, unescapeName } from "@quorate/client/key-layout";
-import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "../../terminal/table.ts";
-import { escapeText } from "../../terminal-text.ts";
+import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 import type { CommandContext } from "../command-context.ts";
 import { text } from "../flags.ts";
 import type { GoJson } from "../output/go-json.ts";

@@ -3,9 +3,9 @@
  */
 
 import type { ClientEvent, ScheduleControl, ScheduleInfo, ScheduleRun, Schedules } from "@quorate/client";
+import type { Column, RowColour } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 import type { Command } from "commander";
-import type { Column, RowColour } from "../../terminal/table.ts";
-import { escapeText } from "../../terminal-text.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";

@@ -4,8 +4,8 @@
 
 import { shellWord } from "@quorate/foundation";
 import type { ArchiveStatus, Moment, OperationOptions } from "@quorate/operations";
+import { isStandardOutput, outputOf } from "@quorate/terminal/file-arguments";
 import type { Command } from "commander";
-import { isStandardOutput, outputOf } from "../../file-arguments.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";

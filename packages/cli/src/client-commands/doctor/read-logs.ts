@@ -6,7 +6,7 @@ import { statSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { LogReader, type ReadLogs } from "@quorate/doctor";
 import { parseDurationMs } from "@quorate/foundation";
-import { ProgressBar } from "../../terminal/progress.ts";
+import { ProgressBar } from "@quorate/terminal/progress";
 import { badArguments, badInput } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
 import { byteSize } from "../output/go-text.ts";

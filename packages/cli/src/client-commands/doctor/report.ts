@@ -3,8 +3,8 @@
  */
 
 import type { Diagnosis, Evidence, Finding, Judgement } from "@quorate/doctor";
-import { type Column, columnTable, paint, styleOf, type TableStyle } from "../../terminal/table.ts";
-import { escapeText } from "../../terminal-text.ts";
+import { type Column, columnTable, paint, styleOf, type TableStyle } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 import type { CommandIo } from "../command-io.ts";
 import { replicaScheme } from "../connection-flags.ts";
 import { byteSize } from "../output/go-text.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { Diagnosis, Stretch, TermRow } from "@quorate/doctor";
-import { type Column, columnTable, paint, type TableStyle } from "../../terminal/table.ts";
-import { escapeText } from "../../terminal-text.ts";
+import { type Column, columnTable, paint, type TableStyle } from "@quorate/terminal/table";
+import { escapeText } from "@quorate/terminal/terminal-text";
 
 const termsShown = 12;
 /** Lines without a date are counted from 1970. */

@@ -3,7 +3,7 @@
  */
 
 import { prefixEnd } from "@quorate/client";
-import { bytesOfArgument, textOfBytes } from "../../raw-arguments.ts";
+import { bytesOfArgument, textOfBytes } from "@quorate/terminal/raw-arguments";
 import { badArguments } from "../command-failure.ts";
 
 /** A range `[key, rangeEnd)`, as used in requests. */

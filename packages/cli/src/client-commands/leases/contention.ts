@@ -4,7 +4,7 @@
 
 import { escapeName, nameLengthMax } from "@quorate/client/key-layout";
 import type { Twin, TwinOptions } from "@quorate/client/twin";
-import { isText } from "../../raw-arguments.ts";
+import { isText } from "@quorate/terminal/raw-arguments";
 import { prefixOf } from "../application/primitive-keys.ts";
 import type { CommandContext } from "../command-context.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";

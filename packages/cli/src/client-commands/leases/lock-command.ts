@@ -5,8 +5,8 @@
 import { setTimeout as wait } from "node:timers/promises";
 import type { Lock } from "@quorate/client";
 import { kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
+import { isText } from "@quorate/terminal/raw-arguments";
 import type { Command } from "commander";
-import { isText } from "../../raw-arguments.ts";
 import { prefixFlags } from "../application/primitive-keys.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";

@@ -15,8 +15,8 @@ import {
 } from "@quorate/etcd-api";
 import { shellWord } from "@quorate/foundation";
 import { type LoadReport, runLoad } from "@quorate/operations/load";
+import { ProgressBar } from "@quorate/terminal/progress";
 import type { Command } from "commander";
-import { ProgressBar } from "../../terminal/progress.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import {

@@ -5,9 +5,9 @@
 import { gunzipSync } from "node:zlib";
 import { shellWord } from "@quorate/foundation";
 import { checkWritable, writeOutput } from "@quorate/operations/files";
+import { isStandardOutput, outputOf } from "@quorate/terminal/file-arguments";
 import type { Command } from "commander";
 import { Profile } from "pprof-format";
-import { isStandardOutput, outputOf } from "../../file-arguments.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";

@@ -10,8 +10,8 @@ import type {
   StoreSurvey,
   SurvivorPlace,
 } from "@quorate/store-member/node";
+import { type Column, columnTable, type RowColour, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, columnTable, type RowColour, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, messageOf } from "../command-failure.ts";

@@ -11,8 +11,8 @@ import {
   readTimings,
   type Spread,
 } from "@quorate/doctor";
+import { type Column, columnTable, paint, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, columnTable, paint, styleOf } from "../../terminal/table.ts";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";

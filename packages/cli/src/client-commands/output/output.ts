@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import type { Writable } from "node:stream";
 import { encode, type MessageType } from "@quorate/etcd-api";
-import { drawTable } from "../../terminal/table.ts";
-import { encodeLine, escapeBytes } from "../../terminal-text.ts";
+import { drawTable } from "@quorate/terminal/table";
+import { encodeLine, escapeBytes } from "@quorate/terminal/terminal-text";
 import { badFeature } from "../command-failure.ts";
 import { type GoJson, stringify, toGoJson } from "./go-json.ts";
 import { hexEscape } from "./go-text.ts";

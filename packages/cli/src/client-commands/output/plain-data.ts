@@ -3,7 +3,7 @@
  * cycles. `util.inspect` and `JSON.stringify` give up on a large or deeply nested value. docs/monitoring.md specifies the JSON form.
  */
 
-import { encodeLines } from "../../terminal-text.ts";
+import { encodeLines } from "@quorate/terminal/terminal-text";
 import type { Output } from "./output.ts";
 
 /** `text` is indented, and `line` is the same on one line. */

@@ -3,8 +3,8 @@
  */
 
 import type { ComparedMember, StateComparison } from "@quorate/operations";
+import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "../../terminal/table.ts";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";

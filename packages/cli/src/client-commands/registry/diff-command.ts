@@ -3,8 +3,8 @@
  */
 
 import type { MemberVersion, RegistryDiff, RegistryDifference } from "@quorate/operations";
+import { type Column, columnTable, framed, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, columnTable, framed, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { CommandFailure, clientExitCode } from "../command-failure.ts";

@@ -4,7 +4,7 @@
 
 import type { Pair, RegisteredInstance, RegistryCheck, Standing } from "@quorate/etcd-api";
 import { addressOf, ageText, plain, type ShownInstance, stateSinceMs } from "@quorate/operations/instances";
-import { type Column, paint, type RowColour, styleOf } from "../../terminal/table.ts";
+import { type Column, paint, type RowColour, styleOf } from "@quorate/terminal/table";
 import type { CommandContext } from "../command-context.ts";
 import type { GoJson } from "../output/go-json.ts";
 

@@ -3,8 +3,8 @@
  */
 
 import type { ListInstancesResponse, RegistryCheck, ServiceSummary } from "@quorate/etcd-api";
+import { type Column, columnTable, framed, paint, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, columnTable, framed, paint, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";

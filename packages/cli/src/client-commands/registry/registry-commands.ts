@@ -4,9 +4,9 @@
 
 import { setTimeout as wait } from "node:timers/promises";
 import type { DrainResponse, RegistryNamespace } from "@quorate/etcd-api";
+import { ProgressLine, progressBar } from "@quorate/terminal/progress";
+import { type Column, columnTable, framed, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { ProgressLine, progressBar } from "../../terminal/progress.ts";
-import { type Column, columnTable, framed, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";

@@ -4,8 +4,8 @@
 
 import { setTimeout as wait } from "node:timers/promises";
 import { FollowRequest, type ListInstancesResponse, registryService } from "@quorate/etcd-api";
+import { paint, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { paint, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, messageOf } from "../command-failure.ts";

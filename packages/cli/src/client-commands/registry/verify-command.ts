@@ -4,8 +4,8 @@
 
 import type { RegistryFinding, RegistryVerification, RegistryVerifyOptions } from "@quorate/operations";
 import { findingText } from "@quorate/operations/findings";
+import { type Column, framed, paint, styleOf } from "@quorate/terminal/table";
 import type { Command } from "commander";
-import { type Column, framed, paint, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectEmpty } from "../command-definition.ts";
 import { badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";

@@ -2,8 +2,8 @@
  * `snapshot save|status|restore|convert`.
  */
 
+import { inputOf, isStandardOutput, outputOf } from "@quorate/terminal/file-arguments";
 import type { Command } from "commander";
-import { inputOf, isStandardOutput, outputOf } from "../../file-arguments.ts";
 import { defineCommand, defineGroup } from "../command-definition.ts";
 import { badArguments } from "../command-failure.ts";
 import { type CommandIo } from "../command-io.ts";

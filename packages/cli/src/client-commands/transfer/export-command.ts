@@ -2,8 +2,8 @@
  * `export`: writes the keys and values of one revision to a file or to standard output.
  */
 
+import { isStandardOutput, outputOf } from "@quorate/terminal/file-arguments";
 import type { Command } from "commander";
-import { isStandardOutput, outputOf } from "../../file-arguments.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, badFeature } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { ConflictMode, ImportResult, LeaseMode, RpcClient } from "@quorate/operations";
+import { inputOf } from "@quorate/terminal/file-arguments";
 import type { Command } from "commander";
-import { inputOf } from "../../file-arguments.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";
