@@ -21,6 +21,7 @@ function layer(imports: string, rules: Partial<Layer> = {}): Layer {
 }
 
 const memberStack = "raft storage transport machine member store registry store-member";
+const clientStack = "etcd-client coordination client";
 const serverStack = `${memberStack} registry-server etcd-api rpc server`;
 
 const libraries = {
@@ -40,30 +41,34 @@ const libraries = {
     testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
   }),
   doctor: layer("", { isPure: true }),
-  dashboard: layer("doctor client registry"),
+  dashboard: layer(`doctor ${clientStack} registry`),
   rpc: layer("budget transport etcd-api"),
   // Of the client, the server's metrics use only the layout of the keys and the reader of a machine's status.
   server: layer(
-    "budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard client",
+    `budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard ${clientStack}`,
     {
       testImports: ["storage", "transport"],
     },
   ),
   consul: layer("budget member store registry registry-server store-member server", { testImports: ["rpc"] }),
   daemon: layer("budget raft storage member store store-member archive rpc server consul"),
-  client: layer("etcd-api machine", { testImports: ["daemon"] }),
-  discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
-  operations: layer("storage registry store-member archive etcd-api server client doctor"),
-  quorate: layer("storage transport machine member store store-member etcd-api rpc server daemon client"),
+  "etcd-client": layer("etcd-api"),
+  coordination: layer("etcd-api machine etcd-client"),
+  client: layer("etcd-api machine etcd-client coordination", { testImports: ["daemon"] }),
+  discovery: layer("etcd-api registry etcd-client client", { testImports: ["rpc", "server"] }),
+  operations: layer("storage registry store-member archive etcd-api server etcd-client coordination client doctor"),
+  quorate: layer(
+    `storage transport machine member store store-member etcd-api rpc server daemon ${clientStack}`,
+  ),
   terminal: layer("daemon operations"),
 };
 
 /** The packages of `verification/`. Of the product, only `cli` imports them. */
 const verification = {
-  testkit: layer("budget raft transport store member store-member archive client"),
-  sim: layer(`${serverStack} client discovery dashboard testkit`),
+  testkit: layer("budget raft transport store member store-member archive etcd-client client"),
+  sim: layer(`${serverStack} etcd-client client discovery dashboard testkit`),
   "stack-sim": layer(
-    `budget ${serverStack} archive dashboard daemon client discovery operations quorate testkit sim`,
+    `budget ${serverStack} archive dashboard daemon ${clientStack} discovery operations quorate testkit sim`,
   ),
   commands: layer("raft daemon client terminal sim stack-sim"),
 };

@@ -12,10 +12,10 @@ import { TestClock } from "@quorate/testkit/clock";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
-import { Caller } from "../../packages/client/src/calls/caller.ts";
-import { newGrpcConnection } from "../../packages/client/src/calls/grpc-connection.ts";
-import { HistoryLimit } from "../../packages/client/src/coordination/history-limit.ts";
-import { resolveSettings } from "../../packages/client/src/settings.ts";
+import { HistoryLimit } from "../../packages/coordination/src/history-limit.ts";
+import { Caller } from "../../packages/etcd-client/src/calls/caller.ts";
+import { newGrpcConnection } from "../../packages/etcd-client/src/calls/grpc-connection.ts";
+import { resolveSettings } from "../../packages/etcd-client/src/settings.ts";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const sameId = ["--initial-cluster-token=same"];
@@ -322,7 +322,8 @@ onSimulatedAndEtcd("coordination under faults", { concurrency: true, timeout: 60
     const caller = new Caller(resolveSettings(rig.withSeams({ endpoints }), newGrpcConnection));
     rig.after(() => caller.close());
     // A million real writes take minutes, so the test only reports their revisions.
-    for (const oldest of [compacted, kept]) new HistoryLimit(caller).noteWrite("key", oldest + 1_000_000);
+    for (const oldest of [compacted, kept])
+      new HistoryLimit(caller, null).noteWrite("key", oldest + 1_000_000);
     await rig.until(() => warnings.length > 0);
     await client.put("key", "a round trip later");
     assert.equal(warnings.length, 1);

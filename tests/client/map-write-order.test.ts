@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Connection, connect, op } from "@quorate/client";
-import { dialGrpc } from "@quorate/client/grpc-dial";
+import { dialGrpc } from "@quorate/etcd-client/grpc-dial";
 import { until } from "@quorate/testkit";
 import { startCluster } from "../support/command-cluster-fixture.ts";
 

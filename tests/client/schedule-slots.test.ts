@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type ClientError, type JobContext, op, type ScheduleOptions } from "@quorate/client";
-import { formatFinished } from "@quorate/client/schedule-state";
+import { formatFinished } from "@quorate/coordination/schedule-state";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 

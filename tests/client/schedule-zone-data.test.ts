@@ -7,9 +7,19 @@ import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
-import { parseTiming, withReschedule } from "@quorate/client/schedule-changes";
-import { claimableAt, nextStep, type ReplicaView, type ScheduleRules } from "@quorate/client/schedule-rules";
-import { formatState, parseState, type ScheduleState, type Timing } from "@quorate/client/schedule-state";
+import { parseTiming, withReschedule } from "@quorate/coordination/schedule-changes";
+import {
+  claimableAt,
+  nextStep,
+  type ReplicaView,
+  type ScheduleRules,
+} from "@quorate/coordination/schedule-rules";
+import {
+  formatState,
+  parseState,
+  type ScheduleState,
+  type Timing,
+} from "@quorate/coordination/schedule-state";
 import { extractCommit, release } from "../support/previous-release.ts";
 
 const minute = 60_000;
@@ -21,9 +31,7 @@ const sources = mkdtempSync(join(tmpdir(), "quorate-zone-data-"));
 after(() => rmSync(sources, { recursive: true }));
 extractCommit(release, sources, ["packages/client/src", "packages/client/package.json"]);
 symlinkSync(resolve(import.meta.dirname, "../../node_modules"), join(sources, "node_modules"));
-const released = (await import(
-  join(sources, "packages/client/src/coordination/schedule/schedule-rules.ts")
-)) as {
+const released = (await import(join(sources, "packages/coordination/src/schedule/schedule-rules.ts"))) as {
   readonly nextStep: typeof nextStep;
 };
 

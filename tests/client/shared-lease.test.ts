@@ -16,7 +16,7 @@ import {
   type Lock,
   op,
 } from "@quorate/client";
-import { dialGrpc } from "@quorate/client/grpc-dial";
+import { dialGrpc } from "@quorate/etcd-client/grpc-dial";
 import { until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createSecureServer } from "node:http2";
 import { type AddressInfo, isIP } from "node:net";
 import { test } from "node:test";
-import { dialGrpc } from "@quorate/client/grpc-dial";
+import { dialGrpc } from "@quorate/etcd-client/grpc-dial";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 
 test("a client checks a certificate against an IP address, and does not send the address as the server name", {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Client, ClientError } from "@quorate/client";
-import { type MachineHead, readHead } from "@quorate/client/machine-layout";
+import { type MachineHead, readHead } from "@quorate/coordination/machine-layout";
 import * as current from "@quorate/quorate";
 import { until } from "@quorate/testkit";
 import { releasedLibrary } from "../support/previous-release.ts";

@@ -115,7 +115,9 @@ async function takeMany({ quorate, dataDir, heapBytes, given }: Context<Plan>): 
 }
 
 describe("the client's memory budget", () => {
-  const module = JSON.stringify(new URL("../../packages/client/src/heap-budget.ts", import.meta.url).href);
+  const module = JSON.stringify(
+    new URL("../../packages/etcd-client/src/heap-budget.ts", import.meta.url).href,
+  );
   const print = `import(${module}).then(({ threadPool }) => console.log(threadPool.limitBytes / 2 ** 20))`;
   const inWorker = (limits: object): string =>
     `new (require("node:worker_threads").Worker)(${JSON.stringify(print)}, { eval: true, ...${JSON.stringify(limits)} })`;

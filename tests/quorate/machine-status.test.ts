@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { connect, defineMachine } from "@quorate/client";
-import type { MachineStatus } from "@quorate/client/machine-status";
+import type { MachineStatus } from "@quorate/coordination/machine-status";
 import { join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { runCommand } from "../support/run-client-command.ts";

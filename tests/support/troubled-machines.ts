@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { type Client, connect, defineMachine, type Lease } from "@quorate/client";
-import type { ReplicaRecord } from "@quorate/client/machine-layout";
+import type { ReplicaRecord } from "@quorate/coordination/machine-layout";
 import { until } from "@quorate/testkit";
 
 /** A name that a terminal, a page or a metric must show as text. */

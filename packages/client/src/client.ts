@@ -2,6 +2,24 @@
  * The client of one cluster.
  */
 
+import { Coordinator, type Observer } from "@quorate/coordination/coordinator";
+import { Counter } from "@quorate/coordination/counter";
+import type { Job } from "@quorate/coordination/local-run";
+import { LockNames } from "@quorate/coordination/lock-names";
+import type { MultiPermit } from "@quorate/coordination/multi-permit";
+import { Mutex, type MutexOptions } from "@quorate/coordination/mutex";
+import { listOwners, type MutexOwner } from "@quorate/coordination/owned-locks";
+import type { Permit } from "@quorate/coordination/permit";
+import { RateLimiter, type RateLimitOptions } from "@quorate/coordination/rate-limiter";
+import { Schedule } from "@quorate/coordination/schedule";
+import type { ScheduleOptions } from "@quorate/coordination/schedule-options";
+import { Schedules } from "@quorate/coordination/schedules";
+import { Semaphore, type SemaphoreOptions } from "@quorate/coordination/semaphore";
+import { SharedMachine, type SharedMachineOptions } from "@quorate/coordination/shared-machine";
+import { SharedMap, type SharedMapOptions } from "@quorate/coordination/shared-map";
+import { Singleton, type SingletonOptions, type SingletonTask } from "@quorate/coordination/singleton";
+import type { ScheduleTime } from "@quorate/coordination/timing";
+import { withLock } from "@quorate/coordination/with-lock";
 import {
   LeaseLeasesRequest,
   LeaseTimeToLiveRequest,
@@ -11,47 +29,11 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "@quorate/etcd-api";
-import type { Machine } from "@quorate/machine/define";
-import { Auth } from "./administration/auth.ts";
-import { Cluster } from "./administration/cluster.ts";
-import { Maintenance } from "./administration/maintenance.ts";
-import { checkOptions, type Rules, rule } from "./arguments.ts";
-import { Caller, type CallOptions, callRules } from "./calls/caller.ts";
-import type { DuplexStream } from "./calls/connection.ts";
-import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
-import { ClientError, closedError } from "./client-error.ts";
-import { Coordinator, type Observer } from "./coordination/coordinator.ts";
-import { Counter } from "./coordination/counter.ts";
-import { LockNames } from "./coordination/lock-names.ts";
-import { SharedMachine, type SharedMachineOptions } from "./coordination/machine/shared-machine.ts";
-import type { MultiPermit } from "./coordination/multi-permit.ts";
-import { Mutex, type MutexOptions } from "./coordination/mutex.ts";
-import { listOwners, type MutexOwner } from "./coordination/owned-locks.ts";
-import type { Permit } from "./coordination/permit.ts";
-import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.ts";
-import type { Job } from "./coordination/schedule/local-run.ts";
-import { Schedule } from "./coordination/schedule/schedule.ts";
-import type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
-import { Schedules } from "./coordination/schedule/schedules.ts";
-import type { ScheduleTime } from "./coordination/schedule/timing.ts";
-import { Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
-import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
-import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
-import { withLock } from "./coordination/with-lock.ts";
-import type { KeyValue } from "./keys/key-value.ts";
-import * as kv from "./keys/kv.ts";
-import { type IterateOptions, iterate } from "./keys/kv.ts";
-import type {
-  DeleteOptions,
-  DeleteResult,
-  PutResult,
-  RangeOptions,
-  RangeResult,
-  ReadOptions,
-} from "./keys/operation.ts";
-import { type Bytes, type Selection, withOwnBytes } from "./keys/selection.ts";
-import { beginTxn, type Txn } from "./keys/txn.ts";
-import { type Lease, LeaseHub, type LeaseOptions, revokeLease } from "./leases/lease.ts";
+import { checkOptions, type Rules, rule } from "@quorate/etcd-client/arguments";
+import { Auth } from "@quorate/etcd-client/auth";
+import { Caller, type CallOptions, callRules } from "@quorate/etcd-client/caller";
+import { Cluster } from "@quorate/etcd-client/cluster";
+import type { DuplexStream } from "@quorate/etcd-client/connection";
 import {
   type CampaignOptions,
   campaign,
@@ -59,15 +41,37 @@ import {
   leader,
   type ObserveOptions,
   observe,
-} from "./locks/election.ts";
-import { LeasePool } from "./locks/lease-pool.ts";
-import { type Lock, type LockOptions, lock } from "./locks/lock.ts";
-import type { QueueDeps } from "./locks/queue.ts";
-import { abortAtExit } from "./process-exit.ts";
-import type { Settings } from "./settings.ts";
-import { checkWatchOptions, type WatchOptions } from "./watches/subscription.ts";
-import { Watch, type WatchResponsesOptions, watchResponses } from "./watches/watch.ts";
-import { WatchHub } from "./watches/watch-hub.ts";
+} from "@quorate/etcd-client/election";
+import { ClientError, closedError } from "@quorate/etcd-client/error";
+import type { KeyValue } from "@quorate/etcd-client/key-value";
+import * as kv from "@quorate/etcd-client/kv";
+import { type IterateOptions, iterate } from "@quorate/etcd-client/kv";
+import { type Lease, LeaseHub, type LeaseOptions, revokeLease } from "@quorate/etcd-client/lease";
+import { LeasePool } from "@quorate/etcd-client/lease-pool";
+import { type Lock, type LockOptions, lock } from "@quorate/etcd-client/lock";
+import { Maintenance } from "@quorate/etcd-client/maintenance";
+import type {
+  DeleteOptions,
+  DeleteResult,
+  PutResult,
+  RangeOptions,
+  RangeResult,
+  ReadOptions,
+} from "@quorate/etcd-client/operation";
+import { abortAtExit } from "@quorate/etcd-client/process-exit";
+import type { QueueDeps } from "@quorate/etcd-client/queue";
+import { type Bytes, type Selection, withOwnBytes } from "@quorate/etcd-client/selection";
+import {
+  type SessionListener,
+  type SessionOptions,
+  StreamSession,
+} from "@quorate/etcd-client/stream-session";
+import { checkWatchOptions, type WatchOptions } from "@quorate/etcd-client/subscription";
+import { beginTxn, type Txn } from "@quorate/etcd-client/txn";
+import { Watch, type WatchResponsesOptions, watchResponses } from "@quorate/etcd-client/watch";
+import { WatchHub } from "@quorate/etcd-client/watch-hub";
+import type { Machine } from "@quorate/machine/define";
+import type { ClientSettings } from "./client-options.ts";
 
 const leaseRules: Rules<LeaseOptions> = {
   ttlSeconds: true,
@@ -94,10 +98,10 @@ export class Client implements AsyncDisposable {
   /** Reads and steers the schedules of all replicas, and stores schedules that are created at run time. */
   readonly schedules: Schedules;
 
-  constructor(settings: Settings) {
+  constructor(settings: ClientSettings) {
     const caller = new Caller(settings);
     this.caller = caller;
-    this.coordinator = new Coordinator(caller);
+    this.coordinator = new Coordinator(caller, settings.coordination);
     const { waits } = this.coordinator.shutdown;
     this.watches = new WatchHub(caller, { waits });
     this.leases = new LeaseHub(caller);
@@ -170,7 +174,7 @@ export class Client implements AsyncDisposable {
 
   /** The prefix of the coordination primitives' keys, and the name of this replica in them. */
   get coordination(): { readonly prefix: string; readonly replica: string } {
-    const { prefix, replica } = this.caller.settings.coordination;
+    const { prefix, replica } = this.coordinator.settings;
     return { prefix, replica };
   }
 

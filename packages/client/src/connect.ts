@@ -2,10 +2,10 @@
  * The functions that create a client on gRPC.
  */
 
+import { newGrpcConnection } from "@quorate/etcd-client/grpc-connection";
 import { nodeVersionProblem } from "@quorate/foundation";
-import { newGrpcConnection } from "./calls/grpc-connection.ts";
 import { Client } from "./client.ts";
-import { type ClientOptions, resolveSettings } from "./settings.ts";
+import { type ClientOptions, resolveClientSettings } from "./client-options.ts";
 
 /**
  * Connects to a separate Quorate or etcd cluster, and returns a client. With `credentials`, the client also authenticates.
@@ -28,5 +28,5 @@ export function createClient(options: ClientOptions): Client {
   // A warning, not an error: most of the client works on an earlier Node.
   const problem = nodeVersionProblem();
   if (problem !== null) process.emitWarning(problem, { code: "QUORATE_NODE_VERSION" });
-  return new Client(resolveSettings(options, newGrpcConnection));
+  return new Client(resolveClientSettings(options, newGrpcConnection));
 }

@@ -2,10 +2,11 @@
  * A client of a member in the same process. It does not load the gRPC library. Not published.
  */
 
-import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
+import type { MemberReleases, Observer } from "@quorate/coordination/coordinator";
+import { type Channel, ChannelConnection } from "@quorate/etcd-client/channel";
+import type { Settings } from "@quorate/etcd-client/settings";
 import { Client } from "./client.ts";
-import type { MemberReleases, Observer } from "./coordination/coordinator.ts";
-import { type ClientOptions, resolveSettings, type Settings } from "./settings.ts";
+import { type ClientOptions, resolveClientSettings } from "./client-options.ts";
 
 /** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
 export function createEmbeddedClient(
@@ -14,7 +15,7 @@ export function createEmbeddedClient(
   describeOutage: () => string,
   inner: Pick<Settings, "sparesIterators" | "nextLeaseId"> = {},
 ): Client {
-  const settings = resolveSettings(
+  const settings = resolveClientSettings(
     { ...options, endpoints: ["http://embedded"] },
     (_, { clock }) =>
       new ChannelConnection("the embedded member", {
@@ -35,7 +36,7 @@ export function createClientAsEmbedded(
   options: ClientOptions,
   nextLeaseId: NonNullable<Settings["nextLeaseId"]>,
 ): Client {
-  const settings = resolveSettings(options, () => {
+  const settings = resolveClientSettings(options, () => {
     throw new RangeError("this client needs the option dial");
   });
   return new Client(Object.assign(settings, { nextLeaseId, isEmbedded: true }));
@@ -91,5 +92,5 @@ export function applyHoldNotice(
   if (tokenFloor !== undefined) Client.noteTokenFloor(client, tokenFloor);
 }
 
-export { isFailure } from "./coordination/schedule/schedule-rules.ts";
-export type { LeaseKind } from "./settings.ts";
+export { isFailure } from "@quorate/coordination/schedule-rules";
+export type { LeaseKind } from "@quorate/etcd-client/settings";

@@ -2,33 +2,35 @@
  * A client for Quorate and etcd v3.
  */
 
-export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
-export type { Auth } from "./administration/auth.ts";
-export type { Cluster } from "./administration/cluster.ts";
-export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
-export { type Random, retryDelayMs } from "./backoff.ts";
-export type { CallOptions } from "./calls/caller.ts";
-export type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./calls/connection.ts";
-export { statusError } from "./calls/status.ts";
+export type { CoordinationOptions } from "@quorate/coordination/coordination-options";
+export type { Counter, NextOptions } from "@quorate/coordination/counter";
+export type { Hold } from "@quorate/coordination/hold";
+export type { SemaphoreRequest } from "@quorate/coordination/key-layout";
+export type { Job, JobContext } from "@quorate/coordination/local-run";
+export type { MultiPermit } from "@quorate/coordination/multi-permit";
 export type {
-  SessionListener,
-  SessionOptions,
-  SessionStream,
-  StreamSession,
-} from "./calls/stream-session.ts";
-export { Client } from "./client.ts";
-export {
-  asUnknown,
-  ClientError,
-  type ClientErrorCode,
-  type ClientErrorDetails,
-  type Outcome,
-} from "./client-error.ts";
-export { type FormerClock, toClock } from "./clock-option.ts";
-export { connect, createClient } from "./connect.ts";
-export type { Counter, NextOptions } from "./coordination/counter.ts";
-export type { Hold } from "./coordination/hold.ts";
-export type { SemaphoreRequest } from "./coordination/key-layout.ts";
+  Mutex,
+  MutexAcquireOptions,
+  MutexOptions,
+  OwnedLock,
+  OwnerOptions,
+} from "@quorate/coordination/mutex";
+export type { MutexOwner } from "@quorate/coordination/owned-locks";
+export type { AcquireOptions, Permit } from "@quorate/coordination/permit";
+export type { RateLimitResult } from "@quorate/coordination/permit-bucket";
+export type { RateLimiter, RateLimitOptions } from "@quorate/coordination/rate-limiter";
+export type { Schedule } from "@quorate/coordination/schedule";
+export type { RescheduleOptions, ScheduleControl } from "@quorate/coordination/schedule-control";
+export type {
+  ScheduleHandler,
+  StoredJob,
+  StoredJobContext,
+} from "@quorate/coordination/schedule-handler";
+export type { ScheduleHandlerOptions, ScheduleOptions } from "@quorate/coordination/schedule-options";
+export type { ScheduleRun } from "@quorate/coordination/schedule-state";
+export type { ScheduleInfo, ScheduleStatus } from "@quorate/coordination/schedule-status";
+export type { Schedules, StoredScheduleOptions } from "@quorate/coordination/schedules";
+export type { Semaphore, SemaphoreOptions } from "@quorate/coordination/semaphore";
 export type {
   MachineCallOptions,
   MachineChange,
@@ -36,50 +38,48 @@ export type {
   MachineReadOptions,
   SharedMachine,
   SharedMachineOptions,
-} from "./coordination/machine/shared-machine.ts";
-export type { MultiPermit } from "./coordination/multi-permit.ts";
-export type {
-  Mutex,
-  MutexAcquireOptions,
-  MutexOptions,
-  OwnedLock,
-  OwnerOptions,
-} from "./coordination/mutex.ts";
-export type { MutexOwner } from "./coordination/owned-locks.ts";
-export type { AcquireOptions, Permit } from "./coordination/permit.ts";
-export type { RateLimitResult } from "./coordination/permit-bucket.ts";
-export type { RateLimiter, RateLimitOptions } from "./coordination/rate-limiter.ts";
-export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
-export type { Schedule } from "./coordination/schedule/schedule.ts";
-export type { RescheduleOptions, ScheduleControl } from "./coordination/schedule/schedule-control.ts";
-export type {
-  ScheduleHandler,
-  StoredJob,
-  StoredJobContext,
-} from "./coordination/schedule/schedule-handler.ts";
-export type { ScheduleHandlerOptions, ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
-export type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
-export type { ScheduleInfo, ScheduleStatus } from "./coordination/schedule/schedule-status.ts";
-export type { Schedules, StoredScheduleOptions } from "./coordination/schedule/schedules.ts";
-export type { ScheduleTime } from "./coordination/schedule/timing.ts";
-export type { Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
+} from "@quorate/coordination/shared-machine";
 export type {
   MapChange,
   MapUpdate,
   MapWriteOptions,
   SharedMap,
   SharedMapOptions,
-} from "./coordination/shared-map.ts";
+} from "@quorate/coordination/shared-map";
 export type {
   Singleton,
   SingletonHolder,
   SingletonOptions,
   SingletonTask,
-} from "./coordination/singleton.ts";
-export type { StandardSchema } from "./coordination/standard-schema.ts";
-export { waitClock, waitDeadlineClock } from "./fake-timers.ts";
-export { KeyValue } from "./keys/key-value.ts";
-export type { CompactOptions, IterateOptions } from "./keys/kv.ts";
+} from "@quorate/coordination/singleton";
+export type { StandardSchema } from "@quorate/coordination/standard-schema";
+export type { ScheduleTime } from "@quorate/coordination/timing";
+export type { Auth } from "@quorate/etcd-client/auth";
+export { type Random, retryDelayMs } from "@quorate/etcd-client/backoff";
+export type { CallOptions } from "@quorate/etcd-client/caller";
+export { type FormerClock, toClock } from "@quorate/etcd-client/clock-option";
+export type { Cluster } from "@quorate/etcd-client/cluster";
+export type {
+  CallLimits,
+  Connection,
+  DuplexStream,
+  OpenStream,
+  StreamListener,
+} from "@quorate/etcd-client/connection";
+export type { CampaignOptions, Leadership, ObserveOptions } from "@quorate/etcd-client/election";
+export {
+  asUnknown,
+  ClientError,
+  type ClientErrorCode,
+  type ClientErrorDetails,
+  type Outcome,
+} from "@quorate/etcd-client/error";
+export { waitClock, waitDeadlineClock } from "@quorate/etcd-client/fake-timers";
+export { KeyValue } from "@quorate/etcd-client/key-value";
+export type { CompactOptions, IterateOptions } from "@quorate/etcd-client/kv";
+export type { Lease, LeaseOptions } from "@quorate/etcd-client/lease";
+export type { Lock, LockOptions } from "@quorate/etcd-client/lock";
+export type { EndpointStatus, Maintenance } from "@quorate/etcd-client/maintenance";
 export {
   type DeleteOptions,
   type DeleteResult,
@@ -91,8 +91,9 @@ export {
   type RangeResult,
   type ReadOptions,
   type Results,
-} from "./keys/operation.ts";
-export { rangePages, wholeRange } from "./keys/range-pages.ts";
+} from "@quorate/etcd-client/operation";
+export type { QueueOptions } from "@quorate/etcd-client/queue";
+export { rangePages, wholeRange } from "@quorate/etcd-client/range-pages";
 export {
   type Bytes,
   keyAfter,
@@ -101,13 +102,19 @@ export {
   toBytes,
   toWireRange,
   type WireRange,
-} from "./keys/selection.ts";
-export { type Comparison, compare, type Txn, type TxnResult } from "./keys/txn.ts";
-export type { Lease, LeaseOptions } from "./leases/lease.ts";
-export type { CampaignOptions, Leadership, ObserveOptions } from "./locks/election.ts";
-export type { Lock, LockOptions } from "./locks/lock.ts";
-export type { QueueOptions } from "./locks/queue.ts";
-export type { ClientEvent, ClientOptions, CoordinationOptions, Credentials, TlsOptions } from "./settings.ts";
-export { clientOptionNames } from "./settings.ts";
-export type { WatchBatch, WatchEvent, WatchOptions } from "./watches/subscription.ts";
-export type { Watch, WatchResponsesOptions } from "./watches/watch.ts";
+} from "@quorate/etcd-client/selection";
+export type { ClientEvent, Credentials, TlsOptions } from "@quorate/etcd-client/settings";
+export { statusError } from "@quorate/etcd-client/status";
+export type {
+  SessionListener,
+  SessionOptions,
+  SessionStream,
+  StreamSession,
+} from "@quorate/etcd-client/stream-session";
+export type { WatchBatch, WatchEvent, WatchOptions } from "@quorate/etcd-client/subscription";
+export { type Comparison, compare, type Txn, type TxnResult } from "@quorate/etcd-client/txn";
+export type { Watch, WatchResponsesOptions } from "@quorate/etcd-client/watch";
+export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
+export { Client } from "./client.ts";
+export { type ClientOptions, clientOptionNames } from "./client-options.ts";
+export { connect, createClient } from "./connect.ts";

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { kvService, RangeRequest, RequestOp, TxnRequest } from "@quorate/etcd-api";
-import { isRepeatable, needsLeader } from "../src/calls/repeatable.ts";
-import { statusError } from "../src/calls/status.ts";
+import { isRepeatable, needsLeader } from "@quorate/etcd-client/repeatable";
+import { parseEndpoint } from "@quorate/etcd-client/settings";
+import { statusError } from "@quorate/etcd-client/status";
 import { ClientError, createClient, keyAfter, prefixEnd, toWireRange } from "../src/index.ts";
-import { parseEndpoint } from "../src/settings.ts";
 
 const plain = ({ key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }) => [[...key], [...rangeEnd]];
 

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type ServerHttp2Stream } from "node:http2";
 import { type TestContext, test } from "node:test";
+import { ChannelConnection } from "@quorate/etcd-client/channel";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
-import { ChannelConnection } from "../src/calls/channel-connection.ts";
 import { type Client, type ClientError, createClient, op } from "../src/index.ts";
 
 /** A client of a server that ends every call with "request timed out", or never responds. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RpcCode } from "@quorate/etcd-api";
+import { statusError } from "@quorate/etcd-client/status";
 import { TestClock } from "@quorate/testkit/clock";
-import { statusError } from "../src/calls/status.ts";
 import { type Connection, createClient } from "../src/index.ts";
 
 test("a write that is rejected until its timeout reports the rejection, not the timeout of a last, short attempt", async () => {

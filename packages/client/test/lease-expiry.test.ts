@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LeaseExpiry, sharedMomentMs } from "@quorate/etcd-client/lease-expiry";
 import { TestClock } from "@quorate/testkit/clock";
 import { ClientError } from "../src/index.ts";
-import { LeaseExpiry, sharedMomentMs } from "../src/leases/lease-expiry.ts";
 
 function hold(ttlSeconds = 9): { clock: TestClock; expiry: LeaseExpiry; told: string[] } {
   const clock = new TestClock();

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaseGrantResponse } from "@quorate/etcd-api";
+import { Caller } from "@quorate/etcd-client/caller";
+import { useGivenLease } from "@quorate/etcd-client/given-lease";
+import { LeaseHub } from "@quorate/etcd-client/lease";
+import { QueueKey } from "@quorate/etcd-client/queue-key";
+import { resolveSettings } from "@quorate/etcd-client/settings";
 import { TestClock } from "@quorate/testkit/clock";
-import { Caller } from "../src/calls/caller.ts";
 import type { Connection } from "../src/index.ts";
-import { LeaseHub } from "../src/leases/lease.ts";
-import { useGivenLease } from "../src/locks/given-lease.ts";
-import { QueueKey } from "../src/locks/queue-key.ts";
-import { resolveSettings } from "../src/settings.ts";
 
 async function grantedLease() {
   const clock = new TestClock();

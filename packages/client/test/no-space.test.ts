@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutResponse, RpcCode } from "@quorate/etcd-api";
+import { statusError } from "@quorate/etcd-client/status";
 import { TestClock } from "@quorate/testkit/clock";
-import { statusError } from "../src/calls/status.ts";
 import { type Connection, createClient } from "../src/index.ts";
 
 const failures = {

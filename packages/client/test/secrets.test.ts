@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { TokenSource } from "../src/calls/token.ts";
+import { TokenSource } from "@quorate/etcd-client/token";
 import { createClient } from "../src/index.ts";
 
 test("a client that is logged shows neither password nor key", async () => {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Event, EventType, KeyValue as WireKeyValue } from "@quorate/etcd-api";
+import { Subscription } from "@quorate/etcd-client/subscription";
 import * as fc from "fast-check";
 import { ClientError } from "../src/index.ts";
-import { Subscription } from "../src/watches/subscription.ts";
 
 const bounds = { eventsMax: 1_000, bytesMax: 1_000_000 };
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ClientError } from "@quorate/etcd-client/error";
+import { TokenSource } from "@quorate/etcd-client/token";
 import { TestClock } from "@quorate/testkit/clock";
-import { TokenSource } from "../src/calls/token.ts";
-import { ClientError } from "../src/client-error.ts";
 import { type Connection, createClient } from "../src/index.ts";
 
 const serverText = "etcdserver: authentication failed, invalid user ID or password";

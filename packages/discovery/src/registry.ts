@@ -3,7 +3,7 @@
  */
 
 import { type Client, ClientError } from "@quorate/client";
-import { checkOptions, rule } from "@quorate/client/arguments";
+import { checkOptions, rule } from "@quorate/etcd-client/arguments";
 import type { Backend } from "./backends/backend.ts";
 import { openBackend } from "./backends/open-backend.ts";
 import { ListFile } from "./discovering/list-file.ts";

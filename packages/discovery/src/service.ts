@@ -3,7 +3,7 @@
  */
 
 import { ClientError } from "@quorate/client";
-import { checkOptions, type Rules, rule, toNumber } from "@quorate/client/arguments";
+import { checkOptions, type Rules, rule, toNumber } from "@quorate/etcd-client/arguments";
 import { pause } from "@quorate/foundation";
 import { type CallOptions, ServiceCaller, type Work } from "./calling/caller.ts";
 import { type Balance, Chooser } from "./calling/chooser.ts";

@@ -14,7 +14,7 @@ import {
   type Random,
   toClock,
 } from "@quorate/client";
-import { emitWarning } from "@quorate/client/warning";
+import { emitWarning } from "@quorate/etcd-client/warning";
 import { type Clock, describeMiswrittenOption } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 

@@ -31,7 +31,7 @@ export type {
   Singleton,
   StoredJobContext,
 } from "@quorate/client";
-export { ClientError, type ClientErrorCode } from "@quorate/client/error";
+export { ClientError, type ClientErrorCode } from "@quorate/etcd-client/error";
 export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
 export { defineMachine } from "@quorate/machine/define";
 export { type DiskMachine, type DiskMachineSpec, defineDiskMachine } from "@quorate/machine/define-disk";

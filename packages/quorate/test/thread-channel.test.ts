@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ChannelConnection } from "@quorate/client/channel";
 import { encode, KeyValue, kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
+import { ChannelConnection } from "@quorate/etcd-client/channel";
 import { TestClock } from "@quorate/testkit/clock";
 import { ThreadChannel } from "../src/join/calls/thread-channel.ts";
 

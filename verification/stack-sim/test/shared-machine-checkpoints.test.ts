@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { stateBytesMax } from "@quorate/client/machine-layout";
+import { stateBytesMax } from "@quorate/coordination/machine-layout";
 import { allFolders, copyFolders, writeFolders } from "../src/operators/damage/rollback.ts";
 import { withClients } from "./scripted-clients.ts";
 import { countOf, fillLog, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";

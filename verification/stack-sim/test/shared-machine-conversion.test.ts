@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { type Client, type ClientError, defineMachine } from "@quorate/client";
 import { applyHoldNotice } from "@quorate/client/embedded";
-import { machineKeys } from "@quorate/client/machine-layout";
+import { machineKeys } from "@quorate/coordination/machine-layout";
 import { dropped, withClients } from "./scripted-clients.ts";
 import { countOf, fillLog, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
 

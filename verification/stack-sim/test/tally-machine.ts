@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type Client, defineMachine, type SharedMachine } from "@quorate/client";
-import { type MachineHead, readHead } from "@quorate/client/machine-layout";
+import { type MachineHead, readHead } from "@quorate/coordination/machine-layout";
 import type { Scene } from "./scripted-clients.ts";
 
 export const tally = defineMachine({

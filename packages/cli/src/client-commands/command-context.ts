@@ -2,7 +2,7 @@
  * The context of a running command: its output, and connections that are opened on first use.
  */
 
-import { defaultPrefix } from "@quorate/client/key-layout";
+import { defaultPrefix } from "@quorate/coordination/key-layout";
 import type { ClusterAccess, MemberResponse } from "@quorate/operations";
 import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";

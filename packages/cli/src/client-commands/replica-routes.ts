@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { isAbsolute, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
-import { dialGrpc } from "@quorate/client/grpc-dial";
+import { dialGrpc } from "@quorate/etcd-client/grpc-dial";
 import {
   describeReplica,
   type LocalReplica,

@@ -6,8 +6,8 @@
  */
 
 import { createHash } from "node:crypto";
+import { checkInteger, checkText } from "@quorate/etcd-client/arguments";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
-import { checkInteger, checkText } from "../arguments.ts";
 import { type Client, ClientError, type RateLimiter } from "../index.ts";
 import { checkClient } from "./client-argument.ts";
 

@@ -4,7 +4,7 @@
 
 import { type DynamicModule, type FactoryProvider, Logger, type ModuleMetadata } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
-import { checkFunction, checkText } from "../arguments.ts";
+import { checkFunction, checkText } from "@quorate/etcd-client/arguments";
 import {
   Client,
   ClientError,

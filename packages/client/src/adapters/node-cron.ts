@@ -6,12 +6,12 @@
  */
 
 import { randomUUID } from "node:crypto";
+import { explain } from "@quorate/coordination/coordination-errors";
+import { ScheduleClock } from "@quorate/coordination/schedule-clock";
 import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
+import { checkInteger, checkText } from "@quorate/etcd-client/arguments";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { checkInteger, checkText } from "../arguments.ts";
-import { explain } from "../coordination/errors.ts";
-import { ScheduleClock } from "../coordination/schedule/schedule-clock.ts";
 import { type Client, ClientError, compare, op } from "../index.ts";
 import { checkClient } from "./client-argument.ts";
 

@@ -2,7 +2,7 @@
  * The client for the member that served the page: its dashboard routes and etcd's JSON gateway.
  */
 
-import { defaultPrefix } from "@quorate/client/key-layout";
+import { defaultPrefix } from "@quorate/coordination/key-layout";
 import {
   errorMessage,
   preconditionsHeader,

@@ -10,8 +10,8 @@ import {
   readRequest,
   readRequests,
   unescapeName,
-} from "@quorate/client/key-layout";
-import { shownText, warningOf } from "@quorate/client/schedule-changes";
+} from "@quorate/coordination/key-layout";
+import { shownText, warningOf } from "@quorate/coordination/schedule-changes";
 import {
   type ActiveRun,
   isRequested,
@@ -20,7 +20,7 @@ import {
   type ScheduleState,
   scheduleKeys,
   withCancel,
-} from "@quorate/client/schedule-state";
+} from "@quorate/coordination/schedule-state";
 import { bytesOf, fromBase64, keyText } from "./bytes.ts";
 import type { Group } from "./key-groups.ts";
 import type { KeyJson } from "./key-store.ts";

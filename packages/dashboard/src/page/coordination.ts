@@ -3,9 +3,9 @@
  * maps, counters and rate limits.
  */
 
-import { completePrefix, defaultPrefix, escapeName, type Kind } from "@quorate/client/key-layout";
-import type { Machines } from "@quorate/client/machine-status";
-import { scheduleKeys } from "@quorate/client/schedule-state";
+import { completePrefix, defaultPrefix, escapeName, type Kind } from "@quorate/coordination/key-layout";
+import type { Machines } from "@quorate/coordination/machine-status";
+import { scheduleKeys } from "@quorate/coordination/schedule-state";
 import { spanText } from "../assessment.ts";
 import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, editableText, endOfPrefix, keyText, toBase64 } from "./bytes.ts";

@@ -2,7 +2,7 @@
  * The dialog that creates, edits or deletes one key. Every change is a compare-and-swap against the version that the user saw.
  */
 
-import { mapEntryProblem } from "@quorate/client/key-layout";
+import { mapEntryProblem } from "@quorate/coordination/key-layout";
 import { sizeText } from "../assessment.ts";
 import { type Api, failureText, readPrefix } from "./api.ts";
 import { bytesOf, editableText, fromBase64, fromHex, hexText, keyText } from "./bytes.ts";

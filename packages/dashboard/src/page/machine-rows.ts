@@ -2,7 +2,7 @@
  * The state machines in the coordination section: their versions, sizes, replicas and problems.
  */
 
-import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
+import { type MachineStatus, type Machines, readMachines } from "@quorate/coordination/machine-status";
 import { sizeText } from "../assessment.ts";
 import { bytesOf, fromBase64 } from "./bytes.ts";
 import { textOf } from "./coordination-records.ts";

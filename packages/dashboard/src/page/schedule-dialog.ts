@@ -2,7 +2,7 @@
  * The dialog that shows the effect of a change to a schedule, and sends it after the user's confirmation.
  */
 
-import { parseTiming, usesZone } from "@quorate/client/schedule-changes";
+import { parseTiming, usesZone } from "@quorate/coordination/schedule-changes";
 import { errorMessage } from "@quorate/foundation";
 import { type Api, failureText } from "./api.ts";
 import { nameOfGroup, scheduleOf } from "./coordination-records.ts";

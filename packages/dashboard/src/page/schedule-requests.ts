@@ -2,7 +2,6 @@
  * Sends the changes of a schedule through the JSON gateway. The client's functions decide what each change writes.
  */
 
-import { ClientError } from "@quorate/client/error";
 import {
   comparedKeys,
   finishedUntil,
@@ -10,7 +9,7 @@ import {
   parseTiming,
   removalOf,
   withReschedule,
-} from "@quorate/client/schedule-changes";
+} from "@quorate/coordination/schedule-changes";
 import {
   finishedFolder,
   formatFinished,
@@ -20,7 +19,8 @@ import {
   withCancel,
   withPause,
   withRequest,
-} from "@quorate/client/schedule-state";
+} from "@quorate/coordination/schedule-state";
+import { ClientError } from "@quorate/etcd-client/error";
 import { type Api, UnknownOutcome } from "./api.ts";
 import { bytesOf, endOfPrefix, toBase64 } from "./bytes.ts";
 import { nameOfGroup, stateOf } from "./coordination-records.ts";

@@ -2,7 +2,7 @@
  * A schedule's row in the coordination section: its next slot, its runs, how reliable they are, and its buttons.
  */
 
-import { usesZone } from "@quorate/client/schedule-changes";
+import { usesZone } from "@quorate/coordination/schedule-changes";
 import { spanText } from "../assessment.ts";
 import { nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";

@@ -9,13 +9,13 @@
  */
 
 import { ClientError, type Random, type SessionStream, type StreamSession } from "@quorate/client";
-import { StallRecord } from "@quorate/client/stall";
 import {
   type RegisteredInstance,
   ReportRequest,
   type ReportResponse,
   registryService,
 } from "@quorate/etcd-api";
+import { StallRecord } from "@quorate/etcd-client/stall";
 import { type Clock, deadlineClock, pause } from "@quorate/foundation";
 import type { Health } from "@quorate/registry";
 import type { Context } from "../settings.ts";

@@ -6,7 +6,7 @@
  */
 
 import { ClientError, waitDeadlineClock } from "@quorate/client";
-import { warnOnce } from "@quorate/client/arguments";
+import { warnOnce } from "@quorate/etcd-client/arguments";
 import { pause, toError } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
 import type { ServiceInstance } from "../instance.ts";

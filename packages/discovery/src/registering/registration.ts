@@ -6,14 +6,14 @@
  */
 
 import { asUnknown, ClientError, compare, type Hold, retryDelayMs } from "@quorate/client";
-import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
-import { asGuard } from "@quorate/client/guard";
-import { abortAtExit } from "@quorate/client/process-exit";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
+import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/etcd-client/arguments";
+import { asGuard } from "@quorate/etcd-client/guard";
+import { abortAtExit } from "@quorate/etcd-client/process-exit";
 import { type Deadline, pause, toError, withDeadline } from "@quorate/foundation";
 import { type Health, instanceKey } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";

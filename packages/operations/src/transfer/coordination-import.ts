@@ -4,7 +4,7 @@
  * `coordination.prefix`: under any other, such names may be the application's own keys.
  */
 
-import { counterImportKey, defaultPrefix } from "@quorate/client/key-layout";
+import { counterImportKey, defaultPrefix } from "@quorate/coordination/key-layout";
 import type { ExportRecord } from "./export-format.ts";
 
 const folders = ["/counter/", "schedule/"].map((name) => Buffer.from(name));

@@ -3,8 +3,8 @@
  * goes by the keys' names, so encrypted values make no difference.
  */
 
-import { unescapeName } from "@quorate/client/key-layout";
-import { machineKeys } from "@quorate/client/machine-layout";
+import { unescapeName } from "@quorate/coordination/key-layout";
+import { machineKeys } from "@quorate/coordination/machine-layout";
 import { quote } from "../text.ts";
 import type { ExportRecord } from "./export-format.ts";
 

@@ -2,7 +2,7 @@
  * Decides, before an import writes anything, what becomes of the shared machines in its source.
  */
 
-import { machineKeys } from "@quorate/client/machine-layout";
+import { machineKeys } from "@quorate/coordination/machine-layout";
 import { equalBytes } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";

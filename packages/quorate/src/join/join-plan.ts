@@ -7,7 +7,7 @@ import { hash, randomBytes } from "node:crypto";
 import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
-import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
+import { completePrefix, defaultPrefix } from "@quorate/coordination/key-layout";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { isLoopback, isLoopbackAddress } from "@quorate/foundation/loopback";
 import type { ServerLog } from "@quorate/server";

@@ -202,7 +202,7 @@ async function createClient(
   const { applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
     "@quorate/client/embedded"
   );
-  const { checkFunction } = await import("@quorate/client/arguments");
+  const { checkFunction } = await import("@quorate/etcd-client/arguments");
   const { coordination } = options;
   if (coordination?.onRun !== undefined) checkFunction("coordination.onRun", coordination.onRun);
   const onRun = (schedule: string, run: ScheduleRun): unknown => {

@@ -3,8 +3,13 @@
  * replicas, also those of `connect()`.
  */
 
-import { defaultPrefix } from "@quorate/client/key-layout";
-import { type KeyRead, type MachineStatus, type ReadKey, scanMachines } from "@quorate/client/machine-status";
+import { defaultPrefix } from "@quorate/coordination/key-layout";
+import {
+  type KeyRead,
+  type MachineStatus,
+  type ReadKey,
+  scanMachines,
+} from "@quorate/coordination/machine-status";
 import { rangeRequest, type Store } from "@quorate/store";
 import type { Labels, MetricSet } from "./metric-set.ts";
 

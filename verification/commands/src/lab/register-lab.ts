@@ -92,10 +92,10 @@ received.`,
       const { runLab } = await import("./run-lab.ts");
       process.exitCode = await runLab({ ...options, mainFile });
     });
-  registerSoak(lab);
+  registerSoak(lab, mainFile);
 }
 
-function registerSoak(lab: Command): void {
+function registerSoak(lab: Command, mainFile: string): void {
   const timeOption = (flags: string, description: string, fallback: string): Option =>
     new Option(flags, description).argParser(durationMs).default(durationMs(fallback), fallback);
   lab

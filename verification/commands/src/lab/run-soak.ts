@@ -84,7 +84,7 @@ function planOf({ seed = randomInt(1, 1_000_000), workload }: SoakCommandOptions
 
 async function runWithProgress(
   plan: SoakPlan,
-  { duration: durationMs, round: roundMs, members, tls: hasTls, program }: SoakCommandOptions,
+  { duration: durationMs, round: roundMs, members, tls: hasTls, program, mainFile }: SoakCommandOptions,
   directory: string,
   signal: AbortSignal,
 ): Promise<SoakResult> {
@@ -110,7 +110,7 @@ async function runWithProgress(
   }, redrawMs);
   try {
     const launch = {
-      command: memberCommand(program, options.mainFile),
+      command: memberCommand(program, mainFile),
       environment: childMemberEnvironment(),
       directory,
     };

@@ -3,8 +3,8 @@
  * that it runs on.
  */
 
-import { ChannelConnection } from "@quorate/client/channel";
 import { openRegistry, type Registry, type RegistryOptions } from "@quorate/discovery";
+import { ChannelConnection } from "@quorate/etcd-client/channel";
 import type { Clock } from "@quorate/foundation";
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import { MachineClock } from "@quorate/testkit/machine";

@@ -5,8 +5,8 @@
  * retransmission, and during a partition they wait, so a request can arrive long after its caller gave up.
  */
 
-import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
 import { RpcCode } from "@quorate/etcd-api";
+import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/etcd-client/channel";
 import type { Clock } from "@quorate/foundation";
 import type { CallReceiver, Field } from "@quorate/rpc";
 import type { ProcessGate } from "@quorate/testkit/process-gate";

@@ -4,7 +4,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
+import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/etcd-client/channel";
 import type { Clock } from "@quorate/foundation";
 import {
   clientPreface,

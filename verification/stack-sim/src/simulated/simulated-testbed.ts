@@ -5,10 +5,10 @@
 
 import type { Bucket } from "@quorate/archive";
 import type { MemoryBudget } from "@quorate/budget";
-import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
 import { InitHandler, type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
+import { ChannelConnection } from "@quorate/etcd-client/channel";
 import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";

@@ -5,7 +5,7 @@
 
 import type { Socket } from "node:net";
 import type { ClientOptions, Connection } from "@quorate/client";
-import { dialGrpc } from "@quorate/client/grpc-dial";
+import { dialGrpc } from "@quorate/etcd-client/grpc-dial";
 import type { Clock } from "@quorate/foundation";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ProcessGate } from "../process-gate.ts";

@@ -2,7 +2,7 @@
  * `counter raise`: lets an application's counters give IDs again after a restore or recovery.
  */
 
-import { counterFloorKey } from "@quorate/client/key-layout";
+import { counterFloorKey } from "@quorate/coordination/key-layout";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectEmpty } from "../command-definition.ts";

@@ -2,7 +2,7 @@
  * `holders`: who holds each singleton, semaphore, lock and election.
  */
 
-import { readReplica, readRequests } from "@quorate/client/key-layout";
+import { readReplica, readRequests } from "@quorate/coordination/key-layout";
 import type { Column } from "@quorate/terminal/table";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";

@@ -2,8 +2,8 @@
  * `machine list|get|log|activate|remove`: the state machines that an application runs with `cluster.machine`. None needs its code.
  */
 
-import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
 import type { Activated, CommandRow, MachineTools } from "@quorate/client/machine-tools";
+import { type MachineStatus, type Machines, readMachines } from "@quorate/coordination/machine-status";
 import { bytesText } from "@quorate/foundation";
 import type { Column, RowColour } from "@quorate/terminal/table";
 import { escapeText } from "@quorate/terminal/terminal-text";
@@ -186,7 +186,7 @@ async function withMachine(
   rejectOtherFormats(context.output);
   const prefix = await prefixOf(flags, context);
   const { client } = await context.connect();
-  const { ClientError } = await import("@quorate/client/error");
+  const { ClientError } = await import("@quorate/etcd-client/error");
   const { MachineTools } = await import("@quorate/client/machine-tools");
   try {
     await use(new MachineTools(client, prefix, name), name);

@@ -2,7 +2,7 @@
  * `map get|set|delete`: the entries of an application's shared maps.
  */
 
-import { escapeName } from "@quorate/client/key-layout";
+import { escapeName } from "@quorate/coordination/key-layout";
 import { decodeFileText } from "@quorate/foundation/bounded-read";
 import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import type { Command } from "commander";

@@ -3,7 +3,7 @@
  */
 
 import type { KeyValue } from "@quorate/client";
-import { completePrefix, unescapeName } from "@quorate/client/key-layout";
+import { completePrefix, unescapeName } from "@quorate/coordination/key-layout";
 import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "@quorate/terminal/table";
 import { escapeText } from "@quorate/terminal/terminal-text";
 import type { CommandContext } from "../command-context.ts";

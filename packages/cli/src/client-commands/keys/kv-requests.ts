@@ -2,7 +2,7 @@
  * Builds requests from the flags of `get`, `put` and `del`. Transaction scripts use the same flags.
  */
 
-import { mapEntryProblem } from "@quorate/client/key-layout";
+import { mapEntryProblem } from "@quorate/coordination/key-layout";
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
 import { badArguments, badFeature } from "../command-failure.ts";

@@ -2,8 +2,8 @@
  * What `lock` and `elect` share. Each stands in etcd's queue of its name, and in that of an application's mutex or singleton.
  */
 
-import { escapeName, nameLengthMax } from "@quorate/client/key-layout";
-import type { Twin, TwinOptions } from "@quorate/client/twin";
+import { escapeName, nameLengthMax } from "@quorate/coordination/key-layout";
+import type { Twin, TwinOptions } from "@quorate/etcd-client/twin";
 import { isText } from "@quorate/terminal/raw-arguments";
 import { prefixOf } from "../application/primitive-keys.ts";
 import type { CommandContext } from "../command-context.ts";
@@ -34,7 +34,7 @@ export async function acquire<Held>(
   twin: Twin | null,
 ): Promise<Held> {
   // Loaded lazily: the built package has it in one file with the client.
-  const { withTwin } = await import("@quorate/client/twin");
+  const { withTwin } = await import("@quorate/etcd-client/twin");
   try {
     return await take(twin === null ? options : withTwin(options, twin));
   } catch (cause) {

@@ -2,8 +2,7 @@
  * `elect`: takes part in an election, or watches one.
  */
 
-import { readReplica } from "@quorate/client/key-layout";
-import type { Twin } from "@quorate/client/twin";
+import { readReplica } from "@quorate/coordination/key-layout";
 import {
   type KeyValue,
   kvService,
@@ -12,6 +11,7 @@ import {
   SortOrder,
   SortTarget,
 } from "@quorate/etcd-api";
+import type { Twin } from "@quorate/etcd-client/twin";
 import type { Command } from "commander";
 import { prefixFlags } from "../application/primitive-keys.ts";
 import type { CommandContext } from "../command-context.ts";

@@ -8,7 +8,6 @@
  * a revision, which is a lock's fencing token, and fail together.
  */
 
-import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
 import {
   countersService,
   decode,
@@ -17,6 +16,7 @@ import {
   leaseService,
   RangeRequest,
 } from "@quorate/etcd-api";
+import type { CallListener, Channel, ChannelCall } from "@quorate/etcd-client/channel";
 import { RisingMap } from "@quorate/foundation";
 import { writeU32be } from "@quorate/foundation/bytes";
 import {

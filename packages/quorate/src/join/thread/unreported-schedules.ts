@@ -2,9 +2,9 @@
  * Judges from their records the schedules on which no process reports: those that nobody runs, and those of clients of `connect()`.
  */
 
-import { unescapeName } from "@quorate/client/key-layout";
-import { isFailing } from "@quorate/client/schedule-rules";
-import { parseState, type ScheduleState, scheduleKeys } from "@quorate/client/schedule-state";
+import { unescapeName } from "@quorate/coordination/key-layout";
+import { isFailing } from "@quorate/coordination/schedule-rules";
+import { parseState, type ScheduleState, scheduleKeys } from "@quorate/coordination/schedule-state";
 import { decodeText, encodeText } from "@quorate/foundation/bytes";
 import type { Server } from "@quorate/server";
 import { type RangeRequest, rangeRequest, systemPrincipal } from "@quorate/store";

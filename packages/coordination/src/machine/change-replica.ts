@@ -1,0 +1,310 @@
+/**
+ * A replica's state in the present format: the log of changes, with this replica's code, memory and clock for IDs.
+ */
+
+import type { Compare } from "@quorate/etcd-api";
+import { ClientError } from "@quorate/etcd-client/error";
+import type { KeyValue } from "@quorate/etcd-client/key-value";
+import { compare } from "@quorate/etcd-client/txn";
+import {
+  ChangeBatch,
+  type CommandLedger,
+  type DecodedEntry,
+  decodeOutcomes,
+  encodeChangeEntry,
+  type Field,
+  findNewFields,
+  type Migration,
+  MigrationQueue,
+  queryWithFields,
+} from "@quorate/machine";
+import type { MachineVersion } from "@quorate/machine/define";
+import { ChangeLog, effectsOf, readEntry } from "./change-log.ts";
+import {
+  type Attempt,
+  batchBytesMax,
+  batchCommandsMax,
+  type EncodedCommand,
+  type EntryListener,
+  type LocalState,
+  logBytesMin,
+  type PreparedEntry,
+} from "./local-state.ts";
+import { type MachineContext, probeEveryMs } from "./machine-context.ts";
+import type { StoredEnds } from "./machine-keys.ts";
+import {
+  type ChangeHead,
+  checkpointPosition,
+  type LogTotals,
+  machineKeys,
+  stateBytesMax,
+} from "./machine-layout.ts";
+
+/** Commands run for this long before their entry is written. */
+const batchMsMax = 10;
+/** The log may exceed twice its due size by this much while a checkpoint is made. */
+const spareLogBytes = 8 * 1024 * 1024;
+/** A command whose changes and result are larger gets a warning. */
+const largeCommandBytes = 64 * 1024;
+/** How far a replica's age may be ahead of the latest entry's when it applies that, and how much a silence of the store adds to it. */
+const ageSlackMs = 2 * probeEveryMs;
+/** An idle machine forgets its IDs this much later than a busy one. */
+const idleExpiryMs = 60_000;
+
+/** Follows the log of changes for a replica that has the machine's definition. */
+export class ChangeReplica implements LocalState {
+  readonly log: ChangeLog;
+  readonly migrations: MigrationQueue;
+  readonly misfit: ClientError | null;
+  /** The version whose commands run. */
+  readonly code: MachineVersion;
+  head: ChangeHead;
+  private readonly context: MachineContext;
+  private storedHead: KeyValue;
+  private newFields: readonly Field[] = [];
+  /** The latest revision at which the store is known to have had this state. */
+  private revision: number;
+  /**
+   * The clock of the IDs, and when it had that value by the monotonic clock. It advances only while this replica is in contact with the
+   * store, so neither a wall clock nor an outage shortens an ID's life.
+   */
+  private age: { readonly ms: number; readonly atMs: number };
+
+  /** Throws ClientError. */
+  static async load(
+    context: MachineContext,
+    storedHead: KeyValue,
+    head: ChangeHead,
+    { tip, revision }: StoredEnds,
+  ): Promise<ChangeReplica> {
+    const { heapBytes, bytes, stateBytes } = head.checkpoint;
+    context.chargeState(heapBytes + bytes - stateBytes);
+    const log = await ChangeLog.restore(context.keys, head, revision);
+    const replica = new ChangeReplica(context, storedHead, head, log, revision);
+    await log.catchUp(tip, revision, (entry) => replica.noteEntry(entry));
+    replica.findFields();
+    replica.charge();
+    return replica;
+  }
+
+  private constructor(
+    context: MachineContext,
+    storedHead: KeyValue,
+    head: ChangeHead,
+    log: ChangeLog,
+    revision: number,
+  ) {
+    const { code, keys, serving, coordinator } = context;
+    this.context = context;
+    this.storedHead = storedHead;
+    this.head = head;
+    this.log = log;
+    this.revision = revision;
+    this.misfit = context.findMisfit(head);
+    this.code = code.versionFor(head.shape);
+    this.age = { ms: log.state.ledger.nowMs, atMs: coordinator.clock.now() };
+    this.migrations = new MigrationQueue(
+      { isRunning: () => !serving.aborted, nextIteration: () => keys.nextIteration() },
+      { migrationTo: (machine) => this.migrationTo(machine) },
+      coordinator.clock,
+    );
+  }
+
+  get position(): number {
+    return this.log.position;
+  }
+
+  get ledger(): CommandLedger {
+    return this.log.state.ledger;
+  }
+
+  get nowMs(): number {
+    return this.log.nowMs;
+  }
+
+  get version(): number {
+    const { code, head } = this;
+    if (this.misfit !== null) return head.version;
+    return code === this.context.code.newest ? Math.max(code.version, head.version) : code.version;
+  }
+
+  get headGuard(): Compare {
+    return compare.value(this.storedHead.key).equals(this.storedHead.value);
+  }
+
+  get tipGuards(): readonly Compare[] {
+    return [compare.value(this.context.prefix + machineKeys.tip).equals(this.log.tip)];
+  }
+
+  /** An estimate of the state's memory. */
+  get stateHeapBytes(): number {
+    return Math.max(0, this.head.checkpoint.heapBytes + this.sinceCheckpoint("heapBytes"));
+  }
+
+  get isEntryDue(): boolean {
+    return (
+      this.misfit === null &&
+      (this.newFields.length > 0 || this.ledger.hasExpiredIds(this.ageMs() - idleExpiryMs))
+    );
+  }
+
+  get isCheckpointDue(): boolean {
+    const { stateBytes } = this.head.checkpoint;
+    const freedBytes = this.sinceCheckpoint("freedBytes");
+    return (
+      this.sinceCheckpoint("logBytes") >= this.dueBytes ||
+      (stateBytes > stateBytesMax && freedBytes >= stateBytes - stateBytesMax) ||
+      // The estimate counts a rewrite as growth, and a removal as little, so it must not keep the state from growing.
+      (this.unmeasuredBytes > 0 && this.unmeasuredBytes >= this.context.memory.roomBytes)
+    );
+  }
+
+  get isLogFull(): boolean {
+    const { dueBytes } = this;
+    const roomBytes = Math.min(
+      2 * dueBytes,
+      Math.max(dueBytes, stateBytesMax - this.head.checkpoint.stateBytes),
+    );
+    if (this.sinceCheckpoint("logBytes") >= roomBytes + spareLogBytes) return true;
+    return this.unmeasuredBytes > 0 && this.context.memory.roomBytes <= 0;
+  }
+
+  async resume({ head, tip, revision }: StoredEnds, onEntry: EntryListener): Promise<boolean> {
+    const { log, context } = this;
+    const next = head && context.parseHead(head);
+    if (head === null || next?.format !== 2 || next.id !== this.head.id) return false;
+    let hasOwnTip = log.tip === tip?.text() || log.tip === next.checkpoint.tip;
+    if (!hasOwnTip)
+      for await (const _ of context.keys.read(
+        { key: context.prefix + machineKeys.log + log.tip },
+        { revision, keysOnly: true },
+      ))
+        hasOwnTip = true;
+    if (!hasOwnTip || !this.follow(head)) return false;
+    await log.catchUp(tip, revision, (entry) => this.noteEntry(entry, onEntry));
+    this.revision = revision;
+    return true;
+  }
+
+  async take(stored: KeyValue, onEntry: EntryListener): Promise<void> {
+    const read = await readEntry(this.context.keys, stored, stored.modRevision);
+    this.log.apply(read);
+    this.revision = stored.modRevision;
+    this.noteEntry(read.entry, onEntry);
+  }
+
+  follow(storedHead: KeyValue): boolean {
+    const head = this.context.parseHead(storedHead);
+    if (head.format !== 2 || head.id !== this.head.id || checkpointPosition(head) > this.position)
+      return false;
+    if ((this.context.findMisfit(head) === null) !== (this.misfit === null)) return false;
+    [this.head, this.storedHead] = [head, storedHead];
+    this.charge();
+    return true;
+  }
+
+  noteContact(): void {
+    this.age = { ms: this.ageMs(), atMs: this.context.coordinator.clock.now() };
+  }
+
+  prepare(commands: Iterable<EncodedCommand>, { proposer, serial, stampMs }: Attempt): PreparedEntry {
+    const { context, log, code, newFields } = this;
+    const { clock, replica } = context.coordinator;
+    const [endMs, ageMs] = [clock.now() + batchMsMax, Math.floor(this.ageMs())];
+    const batch = new ChangeBatch(log.state, {
+      code,
+      newFields,
+      ageMs,
+      nowMs: Math.max(log.nowMs, stampMs),
+      firstIndex: Math.max(this.ledger.index + 1, this.revision),
+      isFull: this.head.checkpoint.stateBytes > stateBytesMax,
+      ...context.memory,
+      isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),
+    });
+    for (const { name, bytes } of commands) {
+      const { changes, outcome, input } = batch.add(bytes);
+      const size = changes.length + outcome.length;
+      if (input !== null && size > largeCommandBytes + 2 * input.length)
+        context.warn(
+          `large ${name}`,
+          `the command ${name} of ${context.subject} has logged ${Math.round(size / 1024)} KiB of changes and results, which is slow if it runs often; change collections in place, and return only what the caller needs`,
+        );
+      if (batch.bytes >= batchBytesMax || batch.commands.length === batchCommandsMax || clock.now() >= endMs)
+        break;
+    }
+    const bytes = encodeChangeEntry(batch.entry({ proposer, serial, replica }));
+    const write = log.upload(proposer, serial, bytes);
+    return { count: batch.commands.length, thrown: batch.thrown, ledgerMs: ageMs, write };
+  }
+
+  query<Value>(query: (state: never) => Value): Value {
+    return queryWithFields(this.log.state.value, this.newFields, query);
+  }
+
+  /** In proportion to the checkpoint, so that its cost per command is constant. Near the limit, the state is measured more often. */
+  private get dueBytes(): number {
+    const { bytes, stateBytes } = this.head.checkpoint;
+    return Math.max(logBytesMin, bytes / 8, Math.min(bytes, (stateBytesMax - stateBytes) / 2));
+  }
+
+  /** By how much the estimate of the memory may be too high; 0 if that is not worth a checkpoint. */
+  private get unmeasuredBytes(): number {
+    const { heapBytes, bytes } = this.head.checkpoint;
+    if (this.sinceCheckpoint("freedBytes") > Math.max(logBytesMin, bytes) / 16) return heapBytes;
+    const grownBytes = this.sinceCheckpoint("heapBytes");
+    return grownBytes > Math.max(logBytesMin, heapBytes / 16, bytes / 16) ? grownBytes : 0;
+  }
+
+  private findFields(): void {
+    const { context, code, log } = this;
+    if (this.misfit !== null) return;
+    const { added, doubtful } = findNewFields(context.code.fieldsOf(code), log.state.fields);
+    this.newFields = added;
+    const names = doubtful.slice(0, 5).map(({ path }) => path.join("."));
+    if (names.length > 0)
+      context.warn(
+        "fields",
+        `the stored state of ${context.subject} does not get ${names.join(", ")} from its initial state, because that object has lost a key in the same deploy; to replace a key, add a version with migrate`,
+      );
+  }
+
+  /** The migrated copy is not charged, because it is brief. */
+  private migrationTo(machine: MachineVersion): Migration {
+    const { context, log, head } = this;
+    if (context.canLoad(2 * this.stateHeapBytes + this.ledger.heapBytes))
+      return log.state.migrationTo(head.shape, machine, this.newFields);
+    throw new ClientError(
+      "too-large",
+      `${context.subject} has no memory for the migrated copy of its state, which reads and the activation of version ${machine.version} need`,
+      { remedy: "raise Node's --max-old-space-size, or roll the deploy back and remove data" },
+    );
+  }
+
+  private sinceCheckpoint(total: keyof LogTotals): number {
+    return this.log.totals[total] - this.head.checkpoint.totals[total];
+  }
+
+  private ageMs(): number {
+    return this.age.ms + Math.min(ageSlackMs, this.context.coordinator.clock.now() - this.age.atMs);
+  }
+
+  /** Only the store decides the charge, so a replica can load again what it has accepted. */
+  private charge(): void {
+    this.context.chargeState(this.stateHeapBytes + this.ledger.heapBytes);
+  }
+
+  private noteEntry(entry: DecodedEntry, onEntry?: EntryListener): void {
+    const { proposer, serial, ageMs, fields } = entry;
+    // The entry's IDs have its age, so a replica that is further would forget them early. Without any slack, no time would pass under load.
+    const ms = Math.max(ageMs, Math.min(this.ageMs(), ageMs + ageSlackMs));
+    this.age = { ms, atMs: this.context.coordinator.clock.now() };
+    if (fields.length > 0) this.newFields = this.newFields.filter(({ id }) => !this.log.state.fields.has(id));
+    this.charge();
+    onEntry?.({
+      proposer,
+      serial,
+      outcomes: () => decodeOutcomes(entry.outcomes),
+      effects: () => effectsOf(entry),
+    });
+  }
+}

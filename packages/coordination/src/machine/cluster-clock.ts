@@ -1,0 +1,108 @@
+/**
+ * The time of a replica's commands: its own clock, unless that is far from the members'. etcd does not report its time. There, the
+ * replicas check each other, which they cannot if one is alone, or if they share a computer.
+ */
+
+import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
+import { ClientError } from "@quorate/etcd-client/error";
+import { hasFakeDate } from "@quorate/etcd-client/fake-timers";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
+import { readMembersTimeMs } from "../members-time.ts";
+import { type MachineContext, probeEveryMs } from "./machine-context.ts";
+import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
+
+/** A check of the members' time. `errorMs` is null if they do not report it. */
+type Check = { readonly atMs: number; readonly wallMs: number; readonly errorMs: number | null };
+
+/** Supplies the time for a replica's commands, and checks its clock against the cluster's. */
+export class ClusterClock {
+  private readonly context: MachineContext;
+  private readonly replicas: RunningReplicas;
+  private latest: Check | null = null;
+  /** Since when this replica's clock has seemed too far ahead of the others', by the monotonic clock. */
+  private doubtedSinceMs: number | null = null;
+
+  constructor(context: MachineContext, replicas: RunningReplicas) {
+    this.context = context;
+    this.replicas = replicas;
+  }
+
+  /** Whether {@link stampMs} needs a {@link check} first: this wall clock has jumped, the process was suspended, or a clock was wrong. */
+  get isCheckDue(): boolean {
+    const { coordinator } = this.context;
+    const { latest } = this;
+    if (this.isTestTime) return false;
+    if (latest === null) return true;
+    const elapsedMs = coordinator.clock.now() - latest.atMs;
+    const hasJumped = Math.abs(coordinator.wallMs() - latest.wallMs - elapsedMs) > probeEveryMs;
+    return hasJumped || ((latest.errorMs ?? 0) !== 0 && elapsedMs > probeEveryMs);
+  }
+
+  /** Requests the members' time. Throws ClientError. */
+  async check(): Promise<void> {
+    const { coordinator, serving, subject } = this.context;
+    const { clock, caller } = coordinator;
+    const [atMs, wallMs] = [clock.now(), coordinator.wallMs()];
+    const status = caller.unary(maintenanceService.methods.status, StatusRequest.create(), {
+      signal: serving,
+    });
+    const clusterTimeMs = await readMembersTimeMs(status, subject);
+    // The members have read their clock at some time during the call.
+    const [earlyMs, lateMs] = [
+      wallMs - clusterTimeMs,
+      Math.round(wallMs + clock.now() - atMs - clusterTimeMs),
+    ];
+    const errorMs = earlyMs > clockSkewMsMax || lateMs < -clockSkewMsMax ? lateMs : 0;
+    this.latest = {
+      atMs: clock.now(),
+      wallMs: wallMs + clock.now() - atMs,
+      errorMs: clusterTimeMs === 0 ? null : errorMs,
+    };
+    if (clusterTimeMs > 0 && errorMs !== 0)
+      this.context.warn(
+        "clock",
+        `this replica's clock is ${Math.round(Math.abs(errorMs) / 1000)} s ${errorMs > 0 ? "ahead of" : "behind"} the cluster's members, so ${subject} uses theirs; synchronize the clocks`,
+      );
+  }
+
+  /**
+   * The time for an entry; null while other replicas must report their clocks.
+   * @throws ClientError `failed-precondition` if this replica's clock is far ahead of theirs
+   */
+  stampMs(): number | null {
+    const { coordinator, subject } = this.context;
+    const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
+    const errorMs = this.isTestTime ? null : (this.latest?.errorMs ?? null);
+    if (errorMs !== null) return Math.max(1, wallMs - errorMs);
+    // A record's time plus its age here is a lower bound of that replica's clock. Release 0.7.0 does not renew its record on request.
+    const others = this.replicas.serving.filter(({ isSelf, isFormer }) => !isSelf && !isFormer);
+    const clockOf = (one: RunningReplica): number => one.wallMs + nowMs - one.seenMs;
+    const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others.map(clockOf)]));
+    if (wallMs <= agreedMs + clockSkewMsMax) {
+      this.rest();
+      return Math.max(1, wallMs, agreedMs);
+    }
+    if (this.doubtedSinceMs === null) this.replicas.publish();
+    const sinceMs = (this.doubtedSinceMs ??= nowMs);
+    // Only the records that were seen since then are proof.
+    const provenMs = majorityTimeMs([
+      wallMs,
+      ...others.map((one) => (one.seenMs > sinceMs ? clockOf(one) : wallMs)),
+    ]);
+    if (wallMs <= provenMs + clockSkewMsMax) return null;
+    const text = `this replica's clock is more than ${clockSkewMsMax / 1_000} s ahead of the other replicas of ${subject}`;
+    throw new ClientError("failed-precondition", text, { remedy: "synchronize the clocks" });
+  }
+
+  /** Called when no command waits. */
+  rest(): void {
+    this.doubtedSinceMs = null;
+  }
+
+  /** The `clock` option, or a fake `Date` around `join()`, is unrelated to the members' time. */
+  private get isTestTime(): boolean {
+    const { clock, caller } = this.context.coordinator;
+    return clock !== systemClock || (caller.settings.isEmbedded === true && hasFakeDate(clock));
+  }
+}
