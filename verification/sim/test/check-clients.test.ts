@@ -13,11 +13,15 @@ import {
 } from "@quorate/store";
 import type { RowSeen } from "@quorate/testkit/models";
 import type { MakeChecker } from "../src/invariants/checker.ts";
-import { makeK1 } from "../src/invariants/commands.ts";
-import { makeK2, makeL1, makeL2 } from "../src/invariants/leases.ts";
-import { makeR1, makeR2, makeR3 } from "../src/invariants/reads.ts";
-import { makeM1, makeM2 } from "../src/invariants/revisions.ts";
-import { makeK3 } from "../src/invariants/sessions.ts";
+import { commandsApplyOnceChecker } from "../src/invariants/commands.ts";
+import {
+  leasesFollowTheLogChecker,
+  leasesSurviveElectionsChecker,
+  noEarlyExpiryChecker,
+} from "../src/invariants/leases.ts";
+import { leaseReadsChecker, readIndexChecker, readsSeeWritesChecker } from "../src/invariants/reads.ts";
+import { keyVersionsChecker, revisionStepsChecker } from "../src/invariants/revisions.ts";
+import { sessionOrderChecker } from "../src/invariants/sessions.ts";
 import type { ReadKind } from "../src/observe/observation.ts";
 import { bytes, entry, hard, Stage } from "./check-stage.ts";
 
@@ -43,7 +47,7 @@ function written(stage: Stage, call: number, revision: number): string | null {
 
 describe("R1 linearizable read", () => {
   test("reports a read that is older than a previously completed write or read", () => {
-    const stage = new Stage(makeR1);
+    const stage = new Stage(readsSeeWritesChecker);
     written(stage, 1, 7);
     called(stage, 2);
     assert.equal(
@@ -56,7 +60,7 @@ describe("R1 linearizable read", () => {
     assert.match(answered(stage, 4, 8) ?? "", /read 3 had returned revision 9/);
   });
   test("accepts concurrent, serializable and historical reads", () => {
-    const stage = new Stage(makeR1);
+    const stage = new Stage(readsSeeWritesChecker);
     called(stage, 2);
     written(stage, 1, 7);
     assert.equal(answered(stage, 2, 6), null);
@@ -87,7 +91,7 @@ const reply = (stage: Stage, index: number): string | null =>
 
 describe("R2 ReadIndex", () => {
   test("reports a response without a heartbeat round that began after the request", () => {
-    const stage = asked(makeR2, false);
+    const stage = asked(readIndexChecker, false);
     confirm(stage, 1);
     assert.equal(
       reply(stage, 2),
@@ -95,7 +99,7 @@ describe("R2 ReadIndex", () => {
     );
   });
   test("reports a read index below the commit index", () => {
-    const stage = asked(makeR2, false);
+    const stage = asked(readIndexChecker, false);
     confirm(stage, 2);
     assert.equal(
       reply(stage, 1),
@@ -103,7 +107,7 @@ describe("R2 ReadIndex", () => {
     );
   });
   test("reports a response before the leader has committed in its own term", () => {
-    const stage = new Stage(makeR2);
+    const stage = new Stage(readIndexChecker);
     for (const node of [1, 2, 3]) stage.store(node, hard(2, 1), entry(1, 1), entry(2, 2));
     stage.role(1, 2, Role.leader);
     stage.view(1, { commit: 1 });
@@ -115,16 +119,16 @@ describe("R2 ReadIndex", () => {
     );
   });
   test("accepts a lease read, and a later heartbeat round confirmed by either follower", () => {
-    const stage = asked(makeR2, false);
+    const stage = asked(readIndexChecker, false);
     confirm(stage, 2, 3);
     assert.equal(reply(stage, 2), null);
-    assert.equal(reply(asked(makeR2, true), 2), null);
+    assert.equal(reply(asked(readIndexChecker, true), 2), null);
   });
 });
 
 describe("R3 lease read", () => {
   test("reports a lease read after a leader of a higher term has committed", () => {
-    const stage = asked(makeR3, true);
+    const stage = asked(leaseReadsChecker, true);
     stage.role(3, 3, Role.leader);
     stage.commit(3, 3, 2);
     assert.equal(
@@ -133,20 +137,20 @@ describe("R3 lease read", () => {
     );
   });
   test("reports a lease read after a leadership transfer has started", () => {
-    const stage = asked(makeR3, true);
+    const stage = asked(leaseReadsChecker, true);
     stage.send(1, 3, MessageType.MsgTimeoutNow, { term: 2 });
     assert.match(reply(stage, 2) ?? "", /from its lease after it started a leadership transfer/);
   });
   test("reports a stale response that reaches a client", () => {
-    const stage = asked(makeR3, true);
+    const stage = asked(leaseReadsChecker, true);
     written(stage, 1, 7);
     called(stage, 2);
     assert.match(answered(stage, 2, 6) ?? "", /read 2 at 1 returned revision 6/);
   });
   test("accepts a read confirmed by heartbeats, and a read within the lease", () => {
-    const stage = asked(makeR3, true);
+    const stage = asked(leaseReadsChecker, true);
     assert.equal(reply(stage, 2), null);
-    const other = asked(makeR3, true);
+    const other = asked(leaseReadsChecker, true);
     other.role(3, 3, Role.leader);
     assert.equal(reply(other, 2), null);
   });
@@ -159,7 +163,7 @@ describe("K3 sessions", () => {
     makeEntry(EntryType.normal, term, index, Uint8Array.of(0x11, 1, 200, 1, 1, session, number, 7));
   /** Members keep two sessions; 3 and 4 are open. */
   const begin = (...entries: readonly Entry[]): Stage => {
-    const stage = new Stage(makeK3);
+    const stage = new Stage(sessionOrderChecker);
     stage.see(0, { kind: "setup", leaseReads: false, driftPpm: 0, sessionsMax: 2 });
     stage.append(1, entry(1, 1), entry(2, 1), openSession(3), openSession(4), ...entries);
     stage.role(1, 1, Role.leader);
@@ -195,7 +199,7 @@ describe("K3 sessions", () => {
 
 describe("K1 exactly once", () => {
   const begin = (): Stage => {
-    const stage = new Stage(makeK1);
+    const stage = new Stage(commandsApplyOnceChecker);
     stage.see(1, { kind: "command-called", call: 1, data: encodeCommand(put("k", "a")) });
     return stage;
   };
@@ -230,7 +234,7 @@ describe("K1 exactly once", () => {
     const unknown = begin();
     unknown.see(1, { kind: "command-answered", call: 1, fate: "unknown", revision: 0 });
     assert.equal(unknown.apply(1, 3, put("k", "a")), null);
-    const refused = new Stage(makeK1);
+    const refused = new Stage(commandsApplyOnceChecker);
     const command = put("k", "a", 77n);
     refused.see(1, { kind: "command-called", call: 1, data: encodeCommand(command) });
     refused.apply(1, 3, command);
@@ -243,7 +247,7 @@ const gone = (stage: Stage, node: number, keys = 0, id = 7n): string | null =>
 
 describe("K2 expiry at one index", () => {
   test("reports a lease that expires on one member but not on another", () => {
-    const stage = new Stage(makeK2);
+    const stage = new Stage(leasesFollowTheLogChecker);
     gone(stage, 1, 2);
     stage.apply(1, 3, put("k", "a"));
     assert.equal(
@@ -257,7 +261,7 @@ describe("K2 expiry at one index", () => {
     );
   });
   test("accepts expiry at the same entry, even later in time or after a crash", () => {
-    const stage = new Stage(makeK2);
+    const stage = new Stage(leasesFollowTheLogChecker);
     gone(stage, 1);
     stage.apply(1, 3, put("k", "a"));
     stage.apply(1, 4, put("k", "b"));
@@ -273,11 +277,14 @@ describe("M1 revision steps", () => {
   const at = (revision: number): Outcome => ({ ok: true, response: { kind: "put", revision, prevKv: null } });
   test("reports a revision that skips, fails to advance, or differs between members", () => {
     assert.equal(
-      new Stage(makeM1).apply(1, 3, put("k", "a"), { outcome: at(3) }),
+      new Stage(revisionStepsChecker).apply(1, 3, put("k", "a"), { outcome: at(3) }),
       "entry 3 (put) changed 1 keys at 1 and produced revision 3; expected: 2",
     );
-    assert.match(new Stage(makeM1).apply(1, 3, put("k", "a"), { outcome: at(1) }) ?? "", /expected: 2/);
-    const stage = new Stage(makeM1);
+    assert.match(
+      new Stage(revisionStepsChecker).apply(1, 3, put("k", "a"), { outcome: at(1) }) ?? "",
+      /expected: 2/,
+    );
+    const stage = new Stage(revisionStepsChecker);
     stage.apply(1, 3, put("k", "a"));
     assert.equal(
       stage.apply(2, 3, put("k", "a"), { outcome: at(5) }),
@@ -285,7 +292,7 @@ describe("M1 revision steps", () => {
     );
   });
   test("accepts transactions, ranges, empty deletes, leases and rejected commands", () => {
-    const stage = new Stage(makeM1);
+    const stage = new Stage(revisionStepsChecker);
     const all = deleteRangeRequest({ key: bytes("a"), rangeEnd: bytes("z") });
     const commands = [
       put("a", "1"),
@@ -313,7 +320,7 @@ describe("M2 versions of keys", () => {
     ...fields,
   });
   const stageOf = (): Stage => {
-    const stage = new Stage(makeM2);
+    const stage = new Stage(keyVersionsChecker);
     stage.apply(1, 2, put("k", "a"));
     stage.apply(1, 3, put("k", "b"));
     stage.apply(1, 4, deleteRangeRequest({ key: bytes("k") }));
@@ -365,7 +372,7 @@ describe("L1 lease duration", () => {
     kind: "lease-kept" | "lease-granted" = "lease-kept",
   ): string | null => stage.see(1, { kind, lease: 7n, ttlMs: 10, sentAtUs });
   test("reports a lease that expires early, or before a response that calls it alive", () => {
-    const stage = new Stage(makeL1);
+    const stage = new Stage(noEarlyExpiryChecker);
     kept(stage, 1000);
     stage.nowUs = 9998;
     assert.equal(
@@ -378,12 +385,12 @@ describe("L1 lease duration", () => {
     );
   });
   test("accepts expiry within clock drift, explicit revocation, and the same expiry on another member", () => {
-    const stage = new Stage(makeL1);
+    const stage = new Stage(noEarlyExpiryChecker);
     kept(stage, 1000, "lease-granted");
     stage.nowUs = 9999;
     assert.equal(gone(stage, 2), null);
     assert.equal(gone(stage, 1), null);
-    const other = new Stage(makeL1);
+    const other = new Stage(noEarlyExpiryChecker);
     kept(other, 1000);
     other.see(1, { kind: "lease-revoke-called", lease: 7n });
     assert.equal(gone(other, 2), null);
@@ -392,7 +399,7 @@ describe("L1 lease duration", () => {
 
 describe("L2 lease after an election", () => {
   const granted = (): Stage => {
-    const stage = new Stage(makeL2);
+    const stage = new Stage(leasesSurviveElectionsChecker);
     stage.apply(1, 2, { kind: "lease-grant", id: 7n, ttlSeconds: 1 });
     stage.apply(1, 3, put("k", "leased", 7n));
     stage.nowUs = 2_000_000;
@@ -425,7 +432,7 @@ describe("L2 lease after an election", () => {
     const asked = granted();
     asked.see(1, { kind: "lease-revoke-called", lease: 7n });
     assert.equal(asked.apply(1, 4, revoke, { term: 5 }), null);
-    const long = new Stage(makeL2);
+    const long = new Stage(leasesSurviveElectionsChecker);
     long.apply(1, 2, { kind: "lease-grant", id: 7n, ttlSeconds: 60 });
     long.apply(1, 3, { kind: "lease-checkpoint", checkpoints: [{ id: 7n, remainingTtlSeconds: 2 }] });
     long.role(2, 5, Role.leader);
@@ -436,7 +443,7 @@ describe("L2 lease after an election", () => {
     assert.equal(long.apply(1, 5, revoke, { term: 5 }), null);
   });
   test("reports an expiry based on a former leader's outdated checkpoint", () => {
-    const stage = new Stage(makeL2);
+    const stage = new Stage(leasesSurviveElectionsChecker);
     stage.apply(1, 2, { kind: "lease-grant", id: 7n, ttlSeconds: 60 });
     for (const [index, remainingTtlSeconds] of [
       [3, 2],

@@ -3,24 +3,31 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MessageType, Role, VoteRefusal } from "@quorate/raft";
-import { makeS7, makeS9 } from "../src/invariants/durability.ts";
-import { makeS1, makeS4, makeS8, makeS14, makeS15, makeS17 } from "../src/invariants/elections.ts";
+import { durableBeforeSendingChecker, indexesNeverFallChecker } from "../src/invariants/durability.ts";
+import {
+  leaderCompletenessChecker,
+  leaderHasItsVotesChecker,
+  messagesInOwnTermChecker,
+  oneLeaderPerTermChecker,
+  oneVotePerTermChecker,
+  votesFitTheLogChecker,
+} from "../src/invariants/elections.ts";
 import { entry, hard, replicated, Stage, snapshot, voters } from "./check-stage.ts";
 
 describe("S1 election safety", () => {
   test("reports two leaders in one term", () => {
-    const stage = new Stage(makeS1);
+    const stage = new Stage(oneLeaderPerTermChecker);
     assert.equal(stage.role(1, 5, Role.leader), null);
     assert.equal(stage.role(2, 5, Role.leader), "2 is leader of term 5, and so was 1");
   });
   test("reports a member that is leader of the same term again after a crash", () => {
-    const stage = new Stage(makeS1);
+    const stage = new Stage(oneLeaderPerTermChecker);
     stage.role(1, 5, Role.leader);
     stage.restart(1, hard(4), []);
     assert.equal(stage.role(1, 5, Role.leader), "1 became leader of term 5 a second time");
   });
   test("accepts several candidates in one term, and leaders of different terms", () => {
-    const stage = new Stage(makeS1);
+    const stage = new Stage(oneLeaderPerTermChecker);
     assert.equal(stage.role(1, 5, Role.candidate), null);
     assert.equal(stage.role(2, 5, Role.leader), null);
     assert.equal(stage.role(1, 5, Role.follower), null);
@@ -30,7 +37,7 @@ describe("S1 election safety", () => {
 
 describe("S4 leader completeness", () => {
   test("reports a leader that lacks a committed entry", () => {
-    const stage = replicated(new Stage(makeS4), 2);
+    const stage = replicated(new Stage(leaderCompletenessChecker), 2);
     stage.append(3, entry(1, 1));
     assert.equal(
       stage.role(3, 2, Role.leader),
@@ -38,7 +45,7 @@ describe("S4 leader completeness", () => {
     );
   });
   test("accepts a leader whose snapshot covers the committed entry", () => {
-    const stage = replicated(new Stage(makeS4), 2);
+    const stage = replicated(new Stage(leaderCompletenessChecker), 2);
     stage.see(3, { kind: "snapshot-installed", metadata: snapshot(2), hardState: hard(1) });
     assert.equal(stage.role(3, 2, Role.leader), null);
     assert.equal(stage.role(2, 3, Role.leader), null);
@@ -48,7 +55,7 @@ describe("S4 leader completeness", () => {
 describe("S7 monotonic positions", () => {
   const tick = (stage: Stage): string | null => stage.raft(1, 1, { kind: "leader-forgotten", lead: 0 });
   test("reports log positions that decrease or overtake each other", () => {
-    const stage = new Stage(makeS7);
+    const stage = new Stage(indexesNeverFallChecker);
     stage.view(1, { term: 5, commit: 4, applied: 3, lastIndex: 6 });
     assert.equal(tick(stage), null);
     stage.view(1, { term: 4 });
@@ -63,12 +70,12 @@ describe("S7 monotonic positions", () => {
     assert.equal(tick(stage), "1 has commit index 7, beyond its last log index 6");
   });
   test("reports a restart that loses a term in which the member responded", () => {
-    const stage = new Stage(makeS7);
+    const stage = new Stage(indexesNeverFallChecker);
     stage.send(1, 2, MessageType.MsgAppResp, { term: 7, index: 1 });
     assert.equal(stage.restart(1, hard(6), []), "1 restarted with term 6, but had sent a message in term 7");
   });
   test("reports a restart that loses its snapshot or leaves a gap before the log", () => {
-    const stage = new Stage(makeS7);
+    const stage = new Stage(indexesNeverFallChecker);
     stage.see(1, { kind: "snapshot-installed", metadata: snapshot(8), hardState: hard(1) });
     assert.equal(
       stage.restart(1, hard(1), [entry(1, 1)]),
@@ -80,14 +87,14 @@ describe("S7 monotonic positions", () => {
     );
   });
   test("reports log compaction beyond the applied index", () => {
-    const stage = new Stage(makeS7).view(1, { applied: 3, commit: 5, lastIndex: 5 });
+    const stage = new Stage(indexesNeverFallChecker).view(1, { applied: 3, commit: 5, lastIndex: 5 });
     assert.equal(
       stage.see(1, { kind: "log-compacted", upTo: 4 }),
       "1 compacted its log up to 4, but has applied only 3",
     );
   });
   test("accepts a lost pre-vote term and lower commit and applied indexes after a restart", () => {
-    const stage = new Stage(makeS7);
+    const stage = new Stage(indexesNeverFallChecker);
     stage.view(1, { term: 6, commit: 4, applied: 4, lastIndex: 6 });
     tick(stage);
     stage.send(1, 2, MessageType.MsgPreVote, { term: 7 });
@@ -100,17 +107,17 @@ describe("S7 monotonic positions", () => {
 
 describe("S8 one vote per term", () => {
   test("reports votes for two candidates without a restart", () => {
-    const stage = new Stage(makeS8);
+    const stage = new Stage(oneVotePerTermChecker);
     assert.equal(grant(stage, 1, 2, 5), null);
     assert.equal(grant(stage, 1, 3, 5), "1 voted for 3 in term 5, and before that for 2");
   });
   test("reports a member that votes for itself and for another candidate", () => {
-    const stage = new Stage(makeS8);
+    const stage = new Stage(oneVotePerTermChecker);
     stage.role(1, 5, Role.candidate);
     assert.equal(grant(stage, 1, 3, 5), "1 voted for 3 in term 5, and before that for 1");
   });
   test("reports a second vote after a restart lost a vote that had been sent", () => {
-    const stage = new Stage(makeS8);
+    const stage = new Stage(oneVotePerTermChecker);
     grant(stage, 1, 2, 5);
     stage.send(1, 2, MessageType.MsgVoteResp, { term: 5 });
     assert.equal(
@@ -124,7 +131,7 @@ describe("S8 one vote per term", () => {
       [0, "none"],
       [3, "3"],
     ] as const) {
-      const stage = new Stage(makeS8);
+      const stage = new Stage(oneVotePerTermChecker);
       assert.equal(stage.write(1, hard(5, 2)), null);
       assert.equal(
         stage.write(1, hard(5, vote)),
@@ -134,7 +141,7 @@ describe("S8 one vote per term", () => {
     }
   });
   test("accepts a repeated vote, and a new vote if the lost one was never sent", () => {
-    const stage = new Stage(makeS8);
+    const stage = new Stage(oneVotePerTermChecker);
     grant(stage, 1, 2, 5);
     assert.equal(stage.restart(1, hard(4), []), null);
     assert.equal(grant(stage, 1, 3, 5), null);
@@ -154,7 +161,7 @@ function grant(stage: Stage, node: number, candidate: number, candidateTerm: num
 
 describe("S9 persist before send", () => {
   test("reports a message sent before its vote, term or entry is on disk", () => {
-    const stage = new Stage(makeS9);
+    const stage = new Stage(durableBeforeSendingChecker);
     stage.write(1, hard(4));
     assert.equal(
       stage.send(1, 2, MessageType.MsgVoteResp, { term: 5 }),
@@ -171,7 +178,7 @@ describe("S9 persist before send", () => {
     );
   });
   test("reports a vote request whose term is not on disk, but no such pre-vote request", () => {
-    const stage = new Stage(makeS9);
+    const stage = new Stage(durableBeforeSendingChecker);
     stage.write(1, hard(4));
     assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 5 }), null);
     assert.equal(
@@ -180,7 +187,7 @@ describe("S9 persist before send", () => {
     );
   });
   test("reports a leader whose own vote is not on disk", () => {
-    const stage = new Stage(makeS9);
+    const stage = new Stage(durableBeforeSendingChecker);
     stage.write(1, hard(4));
     assert.equal(
       stage.send(1, 2, MessageType.MsgApp, { term: 5 }),
@@ -193,7 +200,7 @@ describe("S9 persist before send", () => {
     );
   });
   test("reports an acknowledgement of entries that differ from the leader's", () => {
-    const stage = new Stage(makeS9);
+    const stage = new Stage(durableBeforeSendingChecker);
     stage.append(2, entry(1, 1), entry(2, 3));
     stage.role(2, 3, Role.leader);
     stage.store(1, hard(3, 2), entry(1, 1), entry(2, 2));
@@ -204,7 +211,7 @@ describe("S9 persist before send", () => {
     );
   });
   test("accepts pre-vote requests, append rejections, and state overwritten by a later term", () => {
-    const stage = new Stage(makeS9);
+    const stage = new Stage(durableBeforeSendingChecker);
     stage.store(1, hard(5, 3), entry(1, 5));
     assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 6 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgHeartbeatResp, { term: 6 }), null);
@@ -216,7 +223,7 @@ describe("S9 persist before send", () => {
 
 describe("S14 message terms", () => {
   test("reports a message with a term that its sender is not in", () => {
-    const stage = new Stage(makeS14).view(1, { term: 3 });
+    const stage = new Stage(messagesInOwnTermChecker).view(1, { term: 3 });
     assert.equal(stage.send(1, 2, MessageType.MsgApp, { term: 4 }), "1 in term 3 sent a message of term 4");
     assert.equal(
       stage.send(1, 2, MessageType.MsgPreVote, { term: 5 }),
@@ -224,7 +231,7 @@ describe("S14 message terms", () => {
     );
   });
   test("accepts the next term in pre-votes and their grants, and an older term in late messages", () => {
-    const stage = new Stage(makeS14).view(1, { term: 3 });
+    const stage = new Stage(messagesInOwnTermChecker).view(1, { term: 3 });
     assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 4 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgPreVoteResp, { term: 9 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgAppResp, { term: 2 }), null);
@@ -234,7 +241,7 @@ describe("S14 message terms", () => {
 describe("S15 elected by a majority", () => {
   const { MsgVoteResp } = MessageType;
   const candidate = (): Stage => {
-    const stage = new Stage(makeS15);
+    const stage = new Stage(leaderHasItsVotesChecker);
     stage.view(1, { config: voters([1, 2, 3, 4, 5]) });
     stage.write(1, hard(5, 1));
     return stage;
@@ -251,7 +258,7 @@ describe("S15 elected by a majority", () => {
     );
   });
   test("reports a leader whose own vote is not on its disk", () => {
-    const stage = new Stage(makeS15);
+    const stage = new Stage(leaderHasItsVotesChecker);
     stage.send(2, 1, MsgVoteResp, { term: 5 });
     assert.equal(
       stage.role(1, 5, Role.leader),
@@ -259,7 +266,7 @@ describe("S15 elected by a majority", () => {
     );
   });
   test("reports a leader elected by only one half of a joint configuration", () => {
-    const stage = new Stage(makeS15);
+    const stage = new Stage(leaderHasItsVotesChecker);
     stage.view(1, { config: voters([1, 2, 3], { votersOutgoing: [1, 4, 5] }) });
     stage.write(1, hard(5, 1));
     stage.send(2, 1, MsgVoteResp, { term: 5 });
@@ -289,7 +296,7 @@ describe("S17 votes are for the candidate's log", () => {
     stage.raft(1, 5, { kind: "vote-received", type, from: 2, granted: true, refusal });
   /** Member 2 has voted for the two entries of member 1. */
   const voted = (): Stage => {
-    const stage = new Stage(makeS17);
+    const stage = new Stage(votesFitTheLogChecker);
     stage.append(1, entry(1, 4), entry(2, 4));
     grant(stage, 2);
     return stage;

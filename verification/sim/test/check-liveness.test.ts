@@ -4,7 +4,14 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Role } from "@quorate/raft";
 import { putRequest } from "@quorate/store";
-import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "../src/invariants/liveness.ts";
+import {
+  leaderIsElectedChecker,
+  leasesExpireChecker,
+  membersConvergeChecker,
+  membershipChangesEndChecker,
+  requestsGetResponsesChecker,
+  termSettlesChecker,
+} from "../src/invariants/liveness.ts";
 import { bytes, Stage, voters } from "./check-stage.ts";
 
 function begun(make: ConstructorParameters<typeof Stage>[0]): Stage {
@@ -20,14 +27,14 @@ const later = (stage: Stage): Stage => {
 
 describe("V1 a healed majority elects a leader", () => {
   test("reports that no leader is elected in time", () => {
-    const stage = begun(makeV1);
+    const stage = begun(leaderIsElectedChecker);
     stage.role(1, 2, Role.candidate);
     assert.equal(
       later(stage).role(1, 3, Role.candidate),
       "the healed members 1, 2 have no leader after 100 ms",
     );
     assert.equal(
-      later(begun(makeV1)).see(0, { kind: "liveness-ended" }),
+      later(begun(leaderIsElectedChecker)).see(0, { kind: "liveness-ended" }),
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
@@ -38,7 +45,7 @@ describe("V1 a healed majority elects a leader", () => {
       [1, 200_000, true],
       [3, 180_000, true],
     ] as const) {
-      const stage = begun(makeV1);
+      const stage = begun(leaderIsElectedChecker);
       stage.nowUs += 90_000;
       stage.see(node, { kind: "store", event });
       stage.nowUs += endUs - 90_000;
@@ -46,16 +53,20 @@ describe("V1 a healed majority elects a leader", () => {
     }
   });
   test("accepts a leader outside the healed set, unless its term differs from theirs", () => {
-    const stage = begun(makeV1).view(1, { lead: 3, term: 4 }).view(3, { role: Role.leader, term: 4 });
+    const stage = begun(leaderIsElectedChecker)
+      .view(1, { lead: 3, term: 4 })
+      .view(3, { role: Role.leader, term: 4 });
     assert.equal(later(stage).see(0, { kind: "liveness-ended" }), null);
-    const other = begun(makeV1).view(1, { lead: 3, term: 4 }).view(3, { role: Role.leader, term: 5 });
+    const other = begun(leaderIsElectedChecker)
+      .view(1, { lead: 3, term: 4 })
+      .view(3, { role: Role.leader, term: 5 });
     assert.equal(
       later(other).see(0, { kind: "liveness-ended" }),
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
   test("requires no leader once a removal has left the healed members without a majority", () => {
-    const stage = begun(makeV1);
+    const stage = begun(leaderIsElectedChecker);
     stage.see(0, { kind: "liveness-begun", core: [1, 2], leaving: [2], electWithinMs: 100 });
     stage.config(1, 5, voters([1, 3]));
     assert.equal(later(stage).role(1, 3, Role.candidate), null);
@@ -65,16 +76,16 @@ describe("V1 a healed majority elects a leader", () => {
       [1, 3],
       [1, 2, 3, 4],
     ]) {
-      const stage = begun(makeV1);
+      const stage = begun(leaderIsElectedChecker);
       stage.config(1, 5, voters(ids));
       assert.match(later(stage).role(1, 3, Role.candidate) ?? "", /have no leader/);
     }
   });
   test("accepts a leader that is elected in time or already exists", () => {
-    const stage = begun(makeV1);
+    const stage = begun(leaderIsElectedChecker);
     stage.role(2, 2, Role.leader);
     assert.equal(later(stage).role(1, 3, Role.candidate), null);
-    const other = new Stage(makeV1).view(1, { role: Role.leader }).view(2, {});
+    const other = new Stage(leaderIsElectedChecker).view(1, { role: Role.leader }).view(2, {});
     other.see(0, { kind: "liveness-begun", core: [1, 2], electWithinMs: 100 });
     assert.equal(later(other).role(2, 1, Role.follower), null);
     assert.equal(other.see(0, { kind: "liveness-ended" }), null);
@@ -83,7 +94,7 @@ describe("V1 a healed majority elects a leader", () => {
 
 describe("V2 the term stabilizes", () => {
   test("reports endless elections", () => {
-    const stage = later(begun(makeV2));
+    const stage = later(begun(termSettlesChecker));
     for (let term = 2; term < 7; term++) assert.equal(stage.role(1 + (term % 2), term, Role.leader), null);
     assert.equal(
       stage.role(1, 7, Role.leader),
@@ -91,14 +102,14 @@ describe("V2 the term stabilizes", () => {
     );
   });
   test("reports members that still disagree when the run ends", () => {
-    const stage = begun(makeV2).view(1, { term: 4, lead: 1 }).view(2, { term: 3, lead: 0 });
+    const stage = begun(termSettlesChecker).view(1, { term: 4, lead: 1 }).view(2, { term: 3, lead: 0 });
     assert.equal(
       stage.see(0, { kind: "liveness-ended" }),
       "the healed members 1, 2 are in terms 4, 3 and follow 1, none",
     );
   });
   test("accepts members that agree, and ignores non-members", () => {
-    const stage = begun(makeV2).view(1, { term: 4, lead: 1 }).view(2, { term: 0, lead: 0 });
+    const stage = begun(termSettlesChecker).view(1, { term: 4, lead: 1 }).view(2, { term: 0, lead: 0 });
     stage.config(1, 5, voters([1]));
     assert.equal(stage.see(0, { kind: "liveness-ended" }), null);
   });
@@ -106,14 +117,14 @@ describe("V2 the term stabilizes", () => {
 
 describe("V3 nothing stays pending", () => {
   test("reports a probe that gets no response", () => {
-    const stage = begun(makeV3);
+    const stage = begun(requestsGetResponsesChecker);
     stage.see(1, { kind: "probe-called", probe: 1 });
     stage.see(2, { kind: "probe-called", probe: 2 });
     stage.see(1, { kind: "probe-answered", probe: 1 });
     assert.equal(stage.see(0, { kind: "liveness-ended" }), "no response to probe 2 at 2");
   });
   test("accepts responses in any order", () => {
-    const stage = begun(makeV3);
+    const stage = begun(requestsGetResponsesChecker);
     stage.see(1, { kind: "probe-called", probe: 1 });
     stage.see(2, { kind: "probe-called", probe: 2 });
     stage.see(2, { kind: "probe-answered", probe: 2 });
@@ -125,7 +136,9 @@ describe("V3 nothing stays pending", () => {
 describe("V4 states converge", () => {
   const put = putRequest({ key: bytes("k") });
   test("reports a partly applied log, and diverging states", () => {
-    const stage = begun(makeV4).view(1, { applied: 3, lastIndex: 3 }).view(2, { applied: 2, lastIndex: 3 });
+    const stage = begun(membersConvergeChecker)
+      .view(1, { applied: 3, lastIndex: 3 })
+      .view(2, { applied: 2, lastIndex: 3 });
     stage.apply(1, 2, put, { digest: "aa" });
     stage.apply(2, 2, put, { digest: "aa" });
     assert.equal(
@@ -141,7 +154,7 @@ describe("V4 states converge", () => {
 
 describe("V5 leases expire", () => {
   const granted = (): Stage => {
-    const stage = begun(makeV5);
+    const stage = begun(leasesExpireChecker);
     stage.apply(1, 2, { kind: "lease-grant", id: 5n, ttlSeconds: 2 });
     return stage;
   };
@@ -172,7 +185,7 @@ describe("V5 leases expire", () => {
 });
 
 test("V6 reports a learner or a joint configuration only if it remains indefinitely", () => {
-  const stage = begun(makeV6);
+  const stage = begun(membershipChangesEndChecker);
   assert.equal(
     stage.see(0, { kind: "liveness-ended", awaitingVote: [2] }),
     "the healed members 2 were never promoted to voters",
@@ -184,7 +197,7 @@ test("V6 reports a learner or a joint configuration only if it remains indefinit
 });
 
 test("V1 restarts its deadline when a leader outside the healed set steps down", () => {
-  const stage = begun(makeV1).view(1, { lead: 3 });
+  const stage = begun(leaderIsElectedChecker).view(1, { lead: 3 });
   stage.nowUs += 90_000;
   stage.role(3, 1, Role.follower);
   stage.nowUs += 90_000;

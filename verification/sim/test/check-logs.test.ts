@@ -4,15 +4,26 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MessageType, Role } from "@quorate/raft";
 import { putRequest } from "@quorate/store";
-import { makeS10, makeS11, makeS12 } from "../src/invariants/durability.ts";
-import { makeS2, makeS3, makeS5, makeS6, makeS13, makeS16 } from "../src/invariants/replication.ts";
+import {
+  acknowledgedEntriesStayChecker,
+  logReadsWhatWasWrittenChecker,
+  majoritiesKeepCommitsChecker,
+} from "../src/invariants/durability.ts";
+import {
+  acknowledgedIndexChecker,
+  commitByMajorityChecker,
+  followerCommitIndexChecker,
+  leaderOnlyAppendsChecker,
+  logMatchingChecker,
+  sameAppliedEntriesChecker,
+} from "../src/invariants/replication.ts";
 import { bytes, durableSnapshot, entry, hard, replicated, Stage, snapshot, voters } from "./check-stage.ts";
 
 const command = (text: string) => putRequest({ key: bytes("k"), value: bytes(text) });
 
 describe("S2 log matching", () => {
   test("reports logs that share an index and term but differ before it", () => {
-    const stage = new Stage(makeS2);
+    const stage = new Stage(logMatchingChecker);
     stage.append(1, entry(1, 1, "a"), entry(2, 2));
     assert.equal(
       stage.append(2, entry(1, 1, "b")),
@@ -20,7 +31,7 @@ describe("S2 log matching", () => {
     );
   });
   test("accepts a conflicting entry that is replaced", () => {
-    const stage = new Stage(makeS2);
+    const stage = new Stage(logMatchingChecker);
     stage.append(1, entry(1, 1), entry(2, 2));
     stage.append(2, entry(1, 1), entry(2, 3));
     assert.equal(stage.append(1, entry(2, 3), entry(3, 3)), null);
@@ -28,7 +39,7 @@ describe("S2 log matching", () => {
   });
   // Seed 19606: the member had died while it installed the snapshot, right where its own log had another entry.
   test("accepts a restart from an unreported snapshot that replaces a conflicting entry", () => {
-    const stage = new Stage(makeS2);
+    const stage = new Stage(logMatchingChecker);
     stage.store(2, hard(1, 2), entry(1, 1));
     stage.store(1, hard(2, 1), entry(1, 2));
     stage.commit(1, 2, 1);
@@ -40,7 +51,7 @@ describe("S2 log matching", () => {
 
 describe("S3 leader append-only", () => {
   test("reports a leader that overwrites its log", () => {
-    const stage = new Stage(makeS3);
+    const stage = new Stage(leaderOnlyAppendsChecker);
     stage.append(1, entry(1, 1), entry(2, 1));
     stage.role(1, 2, Role.leader);
     assert.equal(
@@ -49,7 +60,7 @@ describe("S3 leader append-only", () => {
     );
   });
   test("reports a leader that truncates its log", () => {
-    const stage = new Stage(makeS3);
+    const stage = new Stage(leaderOnlyAppendsChecker);
     stage.role(1, 2, Role.leader);
     assert.equal(
       stage.raft(1, 2, { kind: "unstable-truncated", index: 4 }),
@@ -57,7 +68,7 @@ describe("S3 leader append-only", () => {
     );
   });
   test("accepts a follower that overwrites or truncates, and a leader that appends", () => {
-    const stage = new Stage(makeS3);
+    const stage = new Stage(leaderOnlyAppendsChecker);
     stage.append(1, entry(1, 1), entry(2, 1));
     stage.role(1, 2, Role.follower);
     assert.equal(stage.raft(1, 2, { kind: "unstable-truncated", index: 2 }), null);
@@ -68,7 +79,7 @@ describe("S3 leader append-only", () => {
 });
 
 describe("S5 state-machine safety", () => {
-  const settled = (): Stage => replicated(new Stage(makeS5), 3);
+  const settled = (): Stage => replicated(new Stage(sameAppliedEntriesChecker), 3);
   test("reports different states after the same entry", () => {
     const stage = settled();
     stage.apply(1, 1, command("a"), { digest: "aa" });
@@ -107,7 +118,7 @@ describe("S5 state-machine safety", () => {
 
 describe("S6 commit rule", () => {
   test("reports a commit of an entry that only the leader has on disk", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     stage.view(1, {}).role(1, 1, Role.leader);
     stage.store(1, hard(1, 1), entry(1, 1));
     stage.append(2, entry(1, 1));
@@ -117,7 +128,7 @@ describe("S6 commit rule", () => {
     );
   });
   test("reports a commit whose majority includes a disk with a failed sync", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     stage.view(1, {}).role(1, 1, Role.leader);
     stage.store(1, hard(1, 1), entry(1, 1));
     stage.writeInVain(2, hard(1, 1), entry(1, 1));
@@ -127,13 +138,13 @@ describe("S6 commit rule", () => {
     );
   });
   test("reports a commit of an earlier term's entry by counting replicas", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     for (const node of [1, 2, 3]) stage.store(node, hard(1), entry(1, 1));
     stage.role(1, 2, Role.leader);
     assert.equal(stage.commit(1, 2, 1), "1, leader of term 2, committed up to 1, an entry of term 1");
   });
   test("reports a commit by only the new half of a joint configuration, and ignores learners", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     for (const node of [1, 4, 5]) stage.store(node, hard(1), entry(1, 1));
     stage.view(1, { config: voters([1, 4, 5], { votersOutgoing: [1, 2, 3], learners: [6] }) });
     stage.role(1, 1, Role.leader);
@@ -143,14 +154,14 @@ describe("S6 commit rule", () => {
     );
   });
   test("a snapshot that was received and not installed does not count", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     stage.store(1, hard(1), entry(1, 1));
     stage.see(2, durableSnapshot(snapshot(1)));
     stage.role(1, 1, Role.leader);
     assert.match(stage.commit(1, 1, 1) ?? "", /only 1 of voters/);
   });
   test("accepts a majority of followers without the leader, which commits earlier entries too", () => {
-    const stage = new Stage(makeS6);
+    const stage = new Stage(commitByMajorityChecker);
     stage.append(1, entry(1, 1), entry(2, 2));
     for (const node of [2, 3]) stage.store(node, hard(2), entry(1, 1), entry(2, 2));
     stage.role(1, 2, Role.leader);
@@ -160,7 +171,7 @@ describe("S6 commit rule", () => {
 
 describe("S10 acknowledged entries are kept", () => {
   const acknowledged = (): Stage => {
-    const stage = new Stage(makeS10);
+    const stage = new Stage(acknowledgedEntriesStayChecker);
     stage.store(1, hard(2), entry(1, 1), entry(2, 2), entry(3, 2));
     stage.send(1, 2, MessageType.MsgAppResp, { term: 2, index: 3 });
     return stage;
@@ -176,7 +187,7 @@ describe("S10 acknowledged entries are kept", () => {
     );
   });
   test("reports a leader that loses entries that it counted toward a commit", () => {
-    const stage = new Stage(makeS10);
+    const stage = new Stage(acknowledgedEntriesStayChecker);
     stage.role(1, 2, Role.leader);
     stage.store(1, hard(2, 1), entry(1, 2));
     assert.equal(
@@ -220,7 +231,7 @@ describe("S10 acknowledged entries are kept", () => {
 
 describe("S11 no silent corruption", () => {
   test("reports an entry that is read or recovered with different contents", () => {
-    const stage = new Stage(makeS11);
+    const stage = new Stage(logReadsWhatWasWrittenChecker);
     stage.store(1, hard(1), entry(1, 1), entry(2, 1, "right"));
     assert.equal(
       stage.see(1, { kind: "log-read", entries: [entry(2, 1, "wrong")] }),
@@ -232,7 +243,7 @@ describe("S11 no silent corruption", () => {
     );
   });
   test("accepts a lost tail, and an older entry of another term", () => {
-    const stage = new Stage(makeS11);
+    const stage = new Stage(logReadsWhatWasWrittenChecker);
     stage.store(1, hard(1), entry(1, 1), entry(2, 1), entry(3, 1));
     assert.equal(stage.see(1, { kind: "log-read", entries: [entry(2, 1), entry(3, 1)] }), null);
     stage.append(1, entry(3, 2));
@@ -243,20 +254,20 @@ describe("S11 no silent corruption", () => {
 
 describe("S12 committed entries survive", () => {
   test("reports a committed entry that a majority has lost", () => {
-    const stage = replicated(new Stage(makeS12), 2);
+    const stage = replicated(new Stage(majoritiesKeepCommitsChecker), 2);
     assert.equal(
       stage.restart(2, hard(1), [entry(1, 1)]),
       "entry 2 is committed, but after the restart of 2 it is missing on 2, 3 of voters 1, 2, 3",
     );
   });
   test("accepts one member that loses a fully replicated entry, and a wiped member", () => {
-    const stage = replicated(new Stage(makeS12), 3);
+    const stage = replicated(new Stage(majoritiesKeepCommitsChecker), 3);
     assert.equal(stage.restart(2, hard(1), [], { isCharged: true }), null);
     stage.life(3, "wiped");
     assert.equal(stage.restart(1, hard(1), [entry(1, 1), entry(2, 1)]), null);
   });
   test("accepts an entry kept by one half of a joint configuration", () => {
-    const stage = replicated(new Stage(makeS12), 3);
+    const stage = replicated(new Stage(majoritiesKeepCommitsChecker), 3);
     stage.config(1, 2, voters([4, 5, 6], { votersOutgoing: [1, 2, 3] }));
     assert.equal(stage.restart(2, hard(1), [entry(1, 1)], { isCharged: true }), null);
     assert.match(
@@ -267,7 +278,8 @@ describe("S12 committed entries survive", () => {
 });
 
 describe("S13 follower's commit index", () => {
-  const follower = (): Stage => new Stage(makeS13).view(2, { role: Role.follower, term: 3, lastIndex: 9 });
+  const follower = (): Stage =>
+    new Stage(followerCommitIndexChecker).view(2, { role: Role.follower, term: 3, lastIndex: 9 });
   test("reports a commit index beyond the verified entries or the leader's commit index", () => {
     const stage = follower();
     stage.receive(2, 1, MessageType.MsgApp, { term: 3, index: 4, entries: [entry(5, 3)], commit: 9 });
@@ -285,7 +297,7 @@ describe("S13 follower's commit index", () => {
     );
   });
   test("reports a heartbeat whose commit index exceeds what was acknowledged in this term", () => {
-    const stage = new Stage(makeS13).view(1, { role: Role.leader, term: 3 });
+    const stage = new Stage(followerCommitIndexChecker).view(1, { role: Role.leader, term: 3 });
     stage.receive(1, 2, MessageType.MsgAppResp, { term: 3, index: 4 });
     assert.equal(stage.send(1, 2, MessageType.MsgHeartbeat, { term: 3, commit: 4 }), null);
     assert.equal(
@@ -307,14 +319,15 @@ describe("S13 follower's commit index", () => {
     assert.equal(stage.commit(2, 3, 8), null);
   });
   test("ignores a leader's own commit index", () => {
-    const stage = new Stage(makeS13).view(1, { role: Role.leader, term: 3 });
+    const stage = new Stage(followerCommitIndexChecker).view(1, { role: Role.leader, term: 3 });
     assert.equal(stage.commit(1, 3, 4), null);
   });
 });
 
 describe("S16 only verified entries are acknowledged", () => {
   const { MsgApp, MsgAppResp } = MessageType;
-  const follower = (): Stage => new Stage(makeS16).view(2, { term: 3, commit: 4, lastIndex: 9 });
+  const follower = (): Stage =>
+    new Stage(acknowledgedIndexChecker).view(2, { term: 3, commit: 4, lastIndex: 9 });
   test("reports an acknowledgement beyond the last entry of its append", () => {
     const stage = follower();
     stage.receive(2, 1, MsgApp, { term: 3, index: 4, entries: [entry(5, 3)], commit: 9 });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MakeChecker } from "@quorate/sim";
 import { makeK1OfCalls } from "../src/invariants/commands.ts";
-import { makeD2 } from "../src/invariants/state-machine.ts";
+import { wholeMachineSnapshotsChecker } from "../src/invariants/state-machine.ts";
 import { Ghost } from "../src/observe/ghost.ts";
 import type { Seen } from "../src/observe/observation.ts";
 
@@ -79,10 +79,10 @@ test("D2: a member restored from a snapshot must have the snapshot's state", () 
     digest,
     by: "restored",
   });
-  assert.equal(first(makeD2, [...states, restored(3, "aa.x.y")]), null);
-  assert.equal(first(makeD2, [...states, restored(4, "aa.x.y")]), null);
+  assert.equal(first(wholeMachineSnapshotsChecker, [...states, restored(3, "aa.x.y")]), null);
+  assert.equal(first(wholeMachineSnapshotsChecker, [...states, restored(4, "aa.x.y")]), null);
   assert.match(
-    first(makeD2, [...states, restored(4, "bb.x.y")]) ?? "",
+    first(wholeMachineSnapshotsChecker, [...states, restored(4, "bb.x.y")]) ?? "",
     /^member 1 restored the snapshot at index 4 and has digest bb; members that applied the commands had aa: the snapshot was modified/,
   );
 });

@@ -4,8 +4,17 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { ConfChangeTransition, type ConfChangeV2, MessageType, noData, Role } from "@quorate/raft";
 import { putRequest } from "@quorate/store";
-import { makeC1, makeC2, makeC3, makeC4 } from "../src/invariants/membership.ts";
-import { makeN1, makeN2, makeN3 } from "../src/invariants/snapshots.ts";
+import {
+  configurationFollowsTheLogChecker,
+  majoritiesOverlapChecker,
+  onePendingChangeChecker,
+  onlyVotersLeadChecker,
+} from "../src/invariants/membership.ts";
+import {
+  compactionBehindSnapshotsChecker,
+  snapshotContentsChecker,
+  snapshotsNeverRewindChecker,
+} from "../src/invariants/snapshots.ts";
 import { bytes, change, durableSnapshot, entry, hard, Stage, snapshot, voters } from "./check-stage.ts";
 
 const anyChange: ConfChangeV2 = { transition: ConfChangeTransition.auto, changes: [], context: noData };
@@ -21,7 +30,7 @@ function changed(make: ConstructorParameters<typeof Stage>[0]): Stage {
 
 describe("C1 effective configuration", () => {
   test("reports configurations that differ after the same entry or after a restart", () => {
-    const stage = changed(makeC1);
+    const stage = changed(configurationFollowsTheLogChecker);
     assert.equal(stage.config(1, 2, voters([1, 2, 3, 4])), null);
     assert.equal(
       stage.config(2, 2, voters([1, 2, 3])),
@@ -33,7 +42,7 @@ describe("C1 effective configuration", () => {
     );
   });
   test("reports a change that takes effect on append or before it is committed", () => {
-    const stage = changed(makeC1);
+    const stage = changed(configurationFollowsTheLogChecker);
     assert.equal(
       stage.config(1, 3, voters([1, 2, 3, 4])),
       "1 changed its configuration after entry 3, which is not a membership change",
@@ -45,7 +54,7 @@ describe("C1 effective configuration", () => {
     );
   });
   test("accepts the same members in another order, and a snapshot that skips a change", () => {
-    const stage = changed(makeC1);
+    const stage = changed(configurationFollowsTheLogChecker);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 2, voters([1, 2, 3, 4]));
     assert.equal(stage.config(2, 2, voters([4, 3, 2, 1])), null);
@@ -53,7 +62,7 @@ describe("C1 effective configuration", () => {
     assert.equal(stage.config(4, 1, voters([1, 2, 3]), "start"), null);
   });
   test("ignores the empty configuration of a joiner that starts before bootstrap", () => {
-    const stage = new Stage(makeC1);
+    const stage = new Stage(configurationFollowsTheLogChecker);
     stage.config(4, 0, voters([]), "start");
     assert.equal(stage.config(1, 1, voters([1, 2, 3]), "start"), null);
   });
@@ -63,7 +72,7 @@ describe("C2 one pending change", () => {
   const propose = (stage: Stage, index: number): string | null =>
     stage.raft(1, 2, { kind: "conf-change-proposed", index, change: anyChange });
   test("reports a change proposed before the leader has applied inherited entries", () => {
-    const stage = new Stage(makeC2).view(1, { applied: 2, lastIndex: 3 });
+    const stage = new Stage(onePendingChangeChecker).view(1, { applied: 2, lastIndex: 3 });
     stage.role(1, 2, Role.leader);
     assert.equal(
       propose(stage, 5),
@@ -71,7 +80,7 @@ describe("C2 one pending change", () => {
     );
   });
   test("reports a change proposed while another is pending", () => {
-    const stage = new Stage(makeC2).view(1, {});
+    const stage = new Stage(onePendingChangeChecker).view(1, {});
     stage.role(1, 2, Role.leader);
     stage.append(1, entry(1, 2), change(2, 2));
     assert.equal(propose(stage, 2), null);
@@ -82,10 +91,10 @@ describe("C2 one pending change", () => {
     );
   });
   test("accepts a change that overwrites another, and consecutive changes", () => {
-    const stage = new Stage(makeC2);
+    const stage = new Stage(onePendingChangeChecker);
     stage.append(2, entry(1, 1), change(2, 1));
     assert.equal(stage.append(2, entry(2, 2), change(3, 2)), null);
-    const other = changed(makeC2).view(1, { applied: 3 });
+    const other = changed(onePendingChangeChecker).view(1, { applied: 3 });
     assert.equal(other.append(1, change(4, 1)), null);
     assert.equal(propose(other, 4), null);
   });
@@ -93,7 +102,7 @@ describe("C2 one pending change", () => {
 
 describe("C3 quorums overlap", () => {
   test("reports a simple change of two members at once", () => {
-    const stage = new Stage(makeC3);
+    const stage = new Stage(majoritiesOverlapChecker);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     assert.equal(
       stage.config(1, 2, voters([3, 4, 5])),
@@ -101,7 +110,7 @@ describe("C3 quorums overlap", () => {
     );
   });
   test("accepts single-member changes, joint configurations and snapshots", () => {
-    const stage = new Stage(makeC3);
+    const stage = new Stage(majoritiesOverlapChecker);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     assert.equal(stage.config(1, 2, voters([1, 2, 3, 4])), null);
     assert.equal(stage.config(1, 3, voters([5, 6, 7], { votersOutgoing: [1, 2, 3, 4] })), null);
@@ -116,7 +125,7 @@ describe("C4 roles of members", () => {
     return stage;
   };
   test("reports a leader elected by non-voters, wrong-term votes or refused votes", () => {
-    const stage = new Stage(makeC4).view(1, { config: voters([1, 2, 3], { learners: [4] }) });
+    const stage = new Stage(onlyVotersLeadChecker).view(1, { config: voters([1, 2, 3], { learners: [4] }) });
     votes(stage, 4, 2, 3);
     votes(stage, 5, 4);
     stage.send(2, 1, MessageType.MsgVoteResp, { term: 5, reject: true });
@@ -127,7 +136,9 @@ describe("C4 roles of members", () => {
     );
   });
   test("reports a leader elected by one half of a joint configuration", () => {
-    const stage = new Stage(makeC4).view(1, { config: voters([1, 4, 5], { votersOutgoing: [1, 2, 3] }) });
+    const stage = new Stage(onlyVotersLeadChecker).view(1, {
+      config: voters([1, 4, 5], { votersOutgoing: [1, 2, 3] }),
+    });
     votes(stage, 5, 4, 5);
     assert.equal(
       stage.role(1, 5, Role.leader),
@@ -135,16 +146,16 @@ describe("C4 roles of members", () => {
     );
   });
   test("reports a leader that is not a voter, or that stays leader after its removal", () => {
-    const stage = votes(new Stage(makeC4).view(1, { config: voters([2, 3]) }), 5, 2, 3);
+    const stage = votes(new Stage(onlyVotersLeadChecker).view(1, { config: voters([2, 3]) }), 5, 2, 3);
     assert.equal(stage.role(1, 5, Role.leader), "1 is leader of term 5, but is not among the voters 2, 3");
-    const other = votes(new Stage(makeC4).view(1, {}), 5, 2);
+    const other = votes(new Stage(onlyVotersLeadChecker).view(1, {}), 5, 2);
     assert.equal(other.role(1, 5, Role.leader), null);
     other.config(1, 7, voters([2, 3]));
     assert.equal(other.raft(1, 5, { kind: "read-dropped", cause: "term-changed", reads: 1 }), null);
     assert.equal(other.commit(1, 5, 8), "1 remains leader of term 5, but is no longer a voter");
   });
   test("accepts a removed leader that steps down, or stays until the joint configuration ends", () => {
-    const stage = votes(new Stage(makeC4).view(1, {}), 5, 2);
+    const stage = votes(new Stage(onlyVotersLeadChecker).view(1, {}), 5, 2);
     stage.role(1, 5, Role.leader);
     stage.config(1, 6, voters([2, 3, 4], { votersOutgoing: [1, 2, 3] }));
     assert.equal(stage.commit(1, 5, 7), null);
@@ -156,7 +167,7 @@ describe("C4 roles of members", () => {
 
 describe("N1 snapshot content", () => {
   test("reports a snapshot with a later configuration or the wrong term", () => {
-    const stage = changed(makeN1);
+    const stage = changed(snapshotContentsChecker);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 2, voters([1, 2, 3, 4]));
     assert.equal(
@@ -169,7 +180,7 @@ describe("N1 snapshot content", () => {
     );
   });
   test("reports a snapshot with the wrong state or missing sessions", () => {
-    const stage = changed(makeN1);
+    const stage = changed(snapshotContentsChecker);
     stage.apply(1, 1, putRequest({ key: bytes("k") }), { digest: "aa" });
     assert.equal(
       stage.see(2, { kind: "restored", index: 2, digest: "bb", by: "snapshot" }),
@@ -182,7 +193,7 @@ describe("N1 snapshot content", () => {
     );
   });
   test("accepts different states only at the first index of different cluster incarnations", () => {
-    const stage = new Stage(makeN1);
+    const stage = new Stage(snapshotContentsChecker);
     const see = (index: number, incarnation: number, digest: string) =>
       stage.see(1, { kind: "replicated", index, digest, by: "start", incarnation });
     for (const [index, incarnation, digest] of [
@@ -195,7 +206,7 @@ describe("N1 snapshot content", () => {
     assert.match(see(2, 7, "x") ?? "", /other members had y/);
   });
   test("accepts a snapshot that matches the log", () => {
-    const stage = changed(makeN1);
+    const stage = changed(snapshotContentsChecker);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 3, voters([1, 2, 3, 4]));
     stage.apply(1, 1, putRequest({ key: bytes("k") }), { digest: "aa" });
@@ -211,7 +222,7 @@ describe("N2 a snapshot covers the compacted log", () => {
   const flushed = (stage: Stage, index: number): string | null =>
     stage.see(1, { kind: "member", event: { kind: "state-flushed", index, durationMs: 1 } });
   test("reports compaction with no snapshot, an uninstalled one, or state that is not durable", () => {
-    const stage = new Stage(makeN2).view(1, { applied: 5 });
+    const stage = new Stage(compactionBehindSnapshotsChecker).view(1, { applied: 5 });
     assert.equal(
       stage.see(1, { kind: "log-compacted", upTo: 4 }),
       "1 compacted its log up to 4; its latest durable snapshot is at 0",
@@ -226,14 +237,14 @@ describe("N2 a snapshot covers the compacted log", () => {
     );
   });
   test("reports compaction behind a snapshot that would not survive a power failure", () => {
-    const stage = new Stage(makeN2).view(1, { applied: 5 });
+    const stage = new Stage(compactionBehindSnapshotsChecker).view(1, { applied: 5 });
     assert.equal(
       stage.see(1, durableSnapshot(snapshot(5), false)),
       "1 reports the snapshot at 5 as durable, but it would not survive a power loss",
     );
   });
   test("reports a restart with a gap between the state and the log", () => {
-    const stage = new Stage(makeN2).view(1, { applied: 5 });
+    const stage = new Stage(compactionBehindSnapshotsChecker).view(1, { applied: 5 });
     stage.see(1, durableSnapshot(snapshot(5)));
     flushed(stage, 5);
     stage.see(1, { kind: "log-compacted", upTo: 4 });
@@ -243,7 +254,7 @@ describe("N2 a snapshot covers the compacted log", () => {
     );
   });
   test("accepts full snapshots, installed snapshots, and light snapshots of durable state", () => {
-    const stage = new Stage(makeN2).view(1, { applied: 5 });
+    const stage = new Stage(compactionBehindSnapshotsChecker).view(1, { applied: 5 });
     stage.see(1, durableSnapshot(snapshot(5)));
     stage.see(1, { kind: "member", event: { kind: "snapshot-done", index: 5, bytes: 1 } });
     assert.equal(stage.see(1, { kind: "log-compacted", upTo: 4 }), null);
@@ -259,7 +270,7 @@ describe("N2 a snapshot covers the compacted log", () => {
 
 describe("N3 snapshots never roll state back", () => {
   test("reports an installed snapshot below the applied or commit index", () => {
-    const stage = new Stage(makeN3).view(1, { applied: 8 });
+    const stage = new Stage(snapshotsNeverRewindChecker).view(1, { applied: 8 });
     assert.equal(
       stage.see(1, { kind: "snapshot-installed", metadata: snapshot(7), hardState: hard(1) }),
       "1 installed a snapshot at 7, but had applied 8",
@@ -283,7 +294,7 @@ describe("N3 snapshots never roll state back", () => {
     assert.equal(stage.raft(1, 1, { kind: "log-restoring", log, snapshot: snapshot(10) }), null);
   });
   test("accepts a newer snapshot, and loading an older local state at startup", () => {
-    const stage = new Stage(makeN3).view(1, { applied: 8 });
+    const stage = new Stage(snapshotsNeverRewindChecker).view(1, { applied: 8 });
     assert.equal(
       stage.see(1, { kind: "snapshot-installed", metadata: snapshot(9), hardState: hard(1) }),
       null,

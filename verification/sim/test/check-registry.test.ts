@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyOf } from "@quorate/registry";
-import { makeG3 } from "../src/invariants/registry-health.ts";
-import { makeG8 } from "../src/invariants/registry-records.ts";
+import { promptDiscoveryChecker } from "../src/invariants/registry-health.ts";
+import { skewDecidesNothingChecker } from "../src/invariants/registry-records.ts";
 import { Stage } from "./check-stage.ts";
 
 const name = { namespace: "default", service: "db", id: "db-1" };
@@ -12,7 +12,7 @@ const key = keyOf(name);
 
 /** Member 1 takes heartbeats and registrations with these fences, and then shows for 1.1 s that the incarnation with fence 2 has expired. */
 function expireAfter(...fences: readonly (number | { registered: number })[]): string | null {
-  const stage = new Stage(makeG3);
+  const stage = new Stage(promptDiscoveryChecker);
   const version = { fence: 2, seq: 1, owner: 2, changedUs: 1 };
   const instance = {
     ...{ kind: "instance", ...name, ...version, checks: [{ probe: { kind: "ttl", ttlMs: 3000 } }] },
@@ -52,7 +52,7 @@ test("G3 follows a process whose registration has returned a lower fence", () =>
 
 /** 20 s into a ban, member 1 gets an automatic registration, and in the same instant stores a registration that `owner` has made. */
 function registerDuringBan(owner: number): string | null {
-  const stage = new Stage(makeG8);
+  const stage = new Stage(skewDecidesNothingChecker);
   const removal = { kind: "removal", ...name, reason: "operator", by: "" } as const;
   stage.see(1, { kind: "registry-began", records: [] });
   stage.see(1, { kind: "registry-kept", record: { ...removal, fence: 1, seq: 2, owner: 1, changedUs: 1 } });

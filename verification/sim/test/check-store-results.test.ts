@@ -15,9 +15,9 @@ import {
   txnRequest,
 } from "@quorate/store";
 import type { EventSeen, RowSeen } from "@quorate/testkit/models";
-import { makeL3 } from "../src/invariants/leases.ts";
-import { makeM3, makeM4 } from "../src/invariants/store-results.ts";
-import { makeW8 } from "../src/invariants/watches.ts";
+import { leaseQueriesChecker } from "../src/invariants/leases.ts";
+import { commandResultsChecker, readResultsChecker } from "../src/invariants/store-results.ts";
+import { watchEventDetailsChecker } from "../src/invariants/watches.ts";
 import { bytes, Stage } from "./check-stage.ts";
 
 const put = (key: string, value: string, lease = 0n) =>
@@ -48,7 +48,7 @@ const done = (revision: number, prevKv: KeyValue | null = null): Outcome => ({
 
 describe("M3 outcomes of commands", () => {
   test("reports a member whose result differs from the model's, even if it applies later", () => {
-    const stage = new Stage(makeM3);
+    const stage = new Stage(commandResultsChecker);
     assert.equal(stage.apply(1, 2, put("a", "1")), null);
     assert.equal(stage.apply(2, 2, put("a", "1")), null);
     assert.equal(
@@ -62,7 +62,7 @@ describe("M3 outcomes of commands", () => {
   });
 
   test("reports a transaction that changes a key twice, or is rejected without cause", () => {
-    const stage = new Stage(makeM3);
+    const stage = new Stage(commandResultsChecker);
     const twice = txnRequest({ success: [deleteRangeRequest({ key: bytes("a") }), put("a", "1")] });
     const responses = [
       { kind: "delete-range", revision: 1, deleted: 0, prevKvs: [] },
@@ -80,7 +80,7 @@ describe("M3 outcomes of commands", () => {
   });
 
   test("reports a response that differs from its entry's result, or has no entry", () => {
-    const stage = new Stage(makeM3);
+    const stage = new Stage(commandResultsChecker);
     ask(stage, 1, put("a", "1"));
     ask(stage, 2, put("a", "2"));
     stage.apply(1, 2, put("a", "1"));
@@ -89,7 +89,7 @@ describe("M3 outcomes of commands", () => {
   });
 
   test("accepts identical commands of several clients, early rejections and unfinished calls", () => {
-    const stage = new Stage(makeM3);
+    const stage = new Stage(commandResultsChecker);
     for (const call of [1, 2, 3]) ask(stage, call, put("a", "1"));
     stage.apply(1, 2, put("a", "1"));
     stage.apply(1, 3, put("a", "1"));
@@ -104,7 +104,7 @@ describe("M3 outcomes of commands", () => {
 describe("M4 read responses", () => {
   /** Revisions: 2 a=1; 3 b=1; 4 a=2. */
   const opened = (): Stage => {
-    const stage = new Stage(makeM4);
+    const stage = new Stage(readResultsChecker);
     for (const [position, command] of [put("a", "1"), put("b", "1"), put("a", "2")].entries())
       stage.apply(1, position + 2, command);
     return stage;
@@ -171,7 +171,7 @@ describe("W8 complete watch events", () => {
     ...{ key: "a", value, createRevision: 2, modRevision, version, lease: 0n },
   });
   const opened = (prevKv: boolean): Stage => {
-    const stage = new Stage(makeW8);
+    const stage = new Stage(watchEventDetailsChecker);
     for (const [position, value] of ["1", "2"].entries()) stage.apply(1, position + 2, put("a", value));
     stage.see(1, {
       ...{ kind: "watch-opened", watch: 1, key: "a", rangeEnd: "", startRevision: 2 },
@@ -208,7 +208,7 @@ describe("W8 complete watch events", () => {
 describe("L3 lease query responses", () => {
   /** Lease 5 for 9 s, with a and b, granted at entry 2; it goes at entry 5 if `ends`. */
   const opened = (ends: boolean): Stage => {
-    const stage = new Stage(makeL3);
+    const stage = new Stage(leaseQueriesChecker);
     stage.apply(1, 2, { kind: "lease-grant", id: 5n, ttlSeconds: 9 });
     stage.apply(1, 3, put("b", "1", 5n));
     stage.apply(1, 4, put("a", "1", 5n));

@@ -6,8 +6,8 @@ import { resolveTiming } from "@quorate/member";
 import { MessageType } from "@quorate/raft";
 import { AlarmType } from "@quorate/store";
 import type { MakeChecker } from "../src/invariants/checker.ts";
-import { makeU1 } from "../src/invariants/maintenance.ts";
-import { makeT1, makeT2 } from "../src/invariants/timing.ts";
+import { noFalseCorruptionChecker } from "../src/invariants/maintenance.ts";
+import { electionTimeoutRangeChecker, readLeasePromiseChecker } from "../src/invariants/timing.ts";
 import { Stage } from "./check-stage.ts";
 
 function begun(make: MakeChecker, leaseReads = true): Stage {
@@ -25,10 +25,13 @@ function campaignAfter(stage: Stage, ms: number): string | null {
 }
 
 test("T1 reports a campaign during the leader's lease, unless leases are off or it is a transfer", () => {
-  assert.match(campaignAfter(begun(makeT1), 100) ?? "", /2 campaigns 100 ms after a heartbeat of term 3/);
-  assert.equal(campaignAfter(begun(makeT1), 140), null);
-  assert.equal(campaignAfter(begun(makeT1, false), 100), null);
-  const stage = begun(makeT1);
+  assert.match(
+    campaignAfter(begun(readLeasePromiseChecker), 100) ?? "",
+    /2 campaigns 100 ms after a heartbeat of term 3/,
+  );
+  assert.equal(campaignAfter(begun(readLeasePromiseChecker), 140), null);
+  assert.equal(campaignAfter(begun(readLeasePromiseChecker, false), 100), null);
+  const stage = begun(readLeasePromiseChecker);
   stage.raft(1, 3, { kind: "timeout-now-sent", transferee: 2, atOnce: true });
   assert.equal(campaignAfter(stage, 1), null);
 });
@@ -37,13 +40,16 @@ const adapt = (stage: Stage, lowMs: number) =>
   stage.see(2, { kind: "member", event: { kind: "election-window", lowMs, highMs: 2 * lowMs } });
 
 test("T2 reports an election timeout outside its bounds", () => {
-  assert.equal(adapt(begun(makeT2), 600), null);
+  assert.equal(adapt(begun(electionTimeoutRangeChecker), 600), null);
   for (const lowMs of [140, 610])
-    assert.match(adapt(begun(makeT2), lowMs) ?? "", /the configured range is 150 to 600 ms/);
+    assert.match(
+      adapt(begun(electionTimeoutRangeChecker), lowMs) ?? "",
+      /the configured range is 150 to 600 ms/,
+    );
 });
 
 test("T2 reports a long election timeout that link and disk latency do not justify", () => {
-  const stage = begun(makeT2);
+  const stage = begun(electionTimeoutRangeChecker);
   adapt(stage, 600);
   const later = (durationMs: number, slowestMs: number) => {
     stage.nowUs += 3_000_000;
@@ -59,7 +65,7 @@ test("T2 reports a long election timeout that link and disk latency do not justi
 
 test("U1 reports a CORRUPT alarm but not a NOSPACE alarm", () => {
   const raise = (alarm: 1 | 2) =>
-    new Stage(makeU1).see(1, {
+    new Stage(noFalseCorruptionChecker).see(1, {
       kind: "store",
       event: { kind: "alarm-raised", alarm: { memberId: 2n, alarm } },
     });

@@ -5,7 +5,15 @@ import { describe, test } from "node:test";
 import { deleteRangeRequest, putRequest, txnRequest } from "@quorate/store";
 import type { EventSeen, GroupSeen } from "@quorate/testkit/models";
 import type { MakeChecker } from "../src/invariants/checker.ts";
-import { makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7 } from "../src/invariants/watches.ts";
+import {
+  watchAtomicityChecker,
+  watchCompletenessChecker,
+  watchFilteringChecker,
+  watchOrderChecker,
+  watchProgressChecker,
+  watchResumptionChecker,
+  watchUniquenessChecker,
+} from "../src/invariants/watches.ts";
 import { bytes, Stage } from "./check-stage.ts";
 
 const put = (key: string, value: string) => putRequest({ key: bytes(key), value: bytes(value) });
@@ -71,31 +79,31 @@ const progress = (stage: Stage, revision: number): string | null =>
 
 test("W1 reports an event that the watch did not request", () => {
   assert.equal(
-    deliver(opened(makeW1), [at(2), at(3), at(4)]),
+    deliver(opened(watchFilteringChecker), [at(2), at(3), at(4)]),
     "watch 1 of a–c at 1 delivered a put of c, which is outside its range, at revision 4",
   );
   assert.equal(
-    deliver(opened(makeW1, { noDelete: true }), [at(5)]),
+    deliver(opened(watchFilteringChecker, { noDelete: true }), [at(5)]),
     "watch 1 of a–c at 1 delivered a delete of a, which is outside its range, at revision 5",
   );
   assert.equal(
-    deliver(opened(makeW1, { start: 4 }), [at(3)]),
+    deliver(opened(watchFilteringChecker, { start: 4 }), [at(3)]),
     "watch 1 of a–c at 1, which starts at 4, delivered revision 3",
   );
 });
 
 test("W2 reports events out of order", () => {
-  const stage = opened(makeW2);
+  const stage = opened(watchOrderChecker);
   deliver(stage, [at(3)]);
   assert.equal(deliver(stage, [at(2)]), "watch 1 of a–c at 1 delivered revision 2 after 3");
   assert.equal(
-    deliver(opened(makeW2), [group(3, event("a", "1", 2))]),
+    deliver(opened(watchOrderChecker), [group(3, event("a", "1", 2))]),
     "watch 1 of a–c at 1 delivered a change of revision 2 with revision 3",
   );
 });
 
 test("W3 reports a duplicate event", () => {
-  const stage = opened(makeW3);
+  const stage = opened(watchUniquenessChecker);
   deliver(stage, [at(2), at(3)]);
   assert.equal(deliver(stage, [at(3)]), "watch 1 of a–c at 1 delivered the change of b at revision 3 twice");
   open(stage, 2, { start: 3, resumes: 1 });
@@ -106,7 +114,7 @@ test("W3 reports a duplicate event", () => {
 });
 
 test("W4 reports a revision that is delivered in part", () => {
-  const stage = opened(makeW4);
+  const stage = opened(watchAtomicityChecker);
   assert.equal(
     deliver(stage, [group(3, event("b", "1", 3))]),
     "watch 1 of a–c at 1 delivered 1 of 2 changes of revision 3",
@@ -115,34 +123,40 @@ test("W4 reports a revision that is delivered in part", () => {
     deliver(stage, [group(3, event("a", "2", 3, 2))]),
     "watch 1 of a–c at 1 delivered revision 3 in pieces",
   );
-  assert.equal(deliver(opened(makeW4, { rangeEnd: "" }), [group(3, event("a", "2", 3, 2))]), null);
+  assert.equal(
+    deliver(opened(watchAtomicityChecker, { rangeEnd: "" }), [group(3, event("a", "2", 3, 2))]),
+    null,
+  );
 });
 
 test("W5 reports a skipped event", () => {
   assert.equal(
-    deliver(opened(makeW5), [at(2), at(5)]),
+    deliver(opened(watchCompletenessChecker), [at(2), at(5)]),
     "watch 1 of a–c at 1 delivered revision 5 after 2 and skipped 3",
   );
   assert.equal(
-    deliver(opened(makeW5), [at(2), group(3, event("b", "9", 3), event("a", "2", 3, 2))]),
+    deliver(opened(watchCompletenessChecker), [at(2), group(3, event("b", "9", 3), event("a", "2", 3, 2))]),
     "watch 1 of a–c at 1 delivered b = 9 (version 1) at revision 3; expected: b = 1 (version 1), a = 2 (version 2)",
   );
-  assert.match(deliver(opened(makeW5), [group(9, event("a", "9", 9))]) ?? "", /expected: nothing/);
+  assert.match(
+    deliver(opened(watchCompletenessChecker), [group(9, event("a", "9", 9))]) ?? "",
+    /expected: nothing/,
+  );
 });
 
 test("W6 reports a watch that skips its first event or is wrongly cancelled as compacted", () => {
   assert.equal(
-    deliver(opened(makeW6), [at(3)]),
+    deliver(opened(watchResumptionChecker), [at(3)]),
     "watch 1 of a–c at 1 begins at 2, delivered 3 first, and skipped 2",
   );
-  const stage = opened(makeW6);
+  const stage = opened(watchResumptionChecker);
   deliver(stage, [at(2)], 2);
   open(stage, 2, { start: 3, resumes: 1 });
   assert.equal(
     deliver(stage, [at(5)], 5, 2),
     "watch 2 of a–c at 1, resumed after 2, begins at 3, delivered 5 first, and skipped 3",
   );
-  const ended = opened(makeW6);
+  const ended = opened(watchResumptionChecker);
   assert.equal(
     ended.see(1, { kind: "watch-ended", watch: 1, compactRevision: 3 }),
     "watch 1 of a–c at 1 was cancelled by a compaction at 3; the committed compaction is at none",
@@ -157,7 +171,7 @@ test("W6 reports a watch that skips its first event or is wrongly cancelled as c
 });
 
 test("W7 reports a progress notification that is ahead of the events", () => {
-  const stage = opened(makeW7);
+  const stage = opened(watchProgressChecker);
   deliver(stage, [at(2)]);
   assert.equal(progress(stage, 4), "watch 1 of a–c at 1 reported progress up to 4, but did not deliver 3");
   assert.equal(
@@ -165,14 +179,22 @@ test("W7 reports a progress notification that is ahead of the events", () => {
     "watch 1 of a–c at 1 had reported progress up to 4, and then delivered revision 3",
   );
   assert.equal(
-    progress(opened(makeW7, { start: 7 }), 8),
+    progress(opened(watchProgressChecker, { start: 7 }), 8),
     "watch 1 of a–c at 1 reported progress up to 8; the committed revision is 6",
   );
-  assert.match(deliver(opened(makeW7), [at(2)], 3) ?? "", /did not deliver 3/);
+  assert.match(deliver(opened(watchProgressChecker), [at(2)], 3) ?? "", /did not deliver 3/);
 });
 
 describe("all watch checkers", () => {
-  const all: readonly MakeChecker[] = [makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7];
+  const all: readonly MakeChecker[] = [
+    watchFilteringChecker,
+    watchOrderChecker,
+    watchUniquenessChecker,
+    watchAtomicityChecker,
+    watchCompletenessChecker,
+    watchResumptionChecker,
+    watchProgressChecker,
+  ];
   const each = (run: (make: MakeChecker) => void): void => {
     for (const make of all) run(make);
   };
@@ -204,7 +226,7 @@ describe("all watch checkers", () => {
 });
 
 test("W1, W5 and W7 each subscribe to the observations that their shared history needs", () => {
-  for (const make of [makeW1, makeW5, makeW7]) {
+  for (const make of [watchFilteringChecker, watchCompletenessChecker, watchProgressChecker]) {
     const { shares = [] } = make();
     const kinds = new Set(shares.flatMap((memory) => memory.kinds ?? []));
     assert.ok(kinds.has("applied") && kinds.has("watch-opened"));

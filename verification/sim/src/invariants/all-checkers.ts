@@ -3,46 +3,141 @@
  */
 
 import type { MakeChecker } from "./checker.ts";
-import { makeK1, makeK1OfCalls } from "./commands.ts";
-import { makeS7, makeS9, makeS10, makeS11, makeS12 } from "./durability.ts";
-import { makeS1, makeS4, makeS8, makeS14, makeS15, makeS17 } from "./elections.ts";
-import { makeK2, makeL1, makeL2, makeL3 } from "./leases.ts";
-import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "./liveness.ts";
-import { makeU1 } from "./maintenance.ts";
-import { makeC1, makeC2, makeC3, makeC4 } from "./membership.ts";
+import { commandsApplyOnceChecker, makeK1OfCalls } from "./commands.ts";
+import {
+  acknowledgedEntriesStayChecker,
+  durableBeforeSendingChecker,
+  indexesNeverFallChecker,
+  logReadsWhatWasWrittenChecker,
+  majoritiesKeepCommitsChecker,
+} from "./durability.ts";
+import {
+  leaderCompletenessChecker,
+  leaderHasItsVotesChecker,
+  messagesInOwnTermChecker,
+  oneLeaderPerTermChecker,
+  oneVotePerTermChecker,
+  votesFitTheLogChecker,
+} from "./elections.ts";
+import {
+  leaseQueriesChecker,
+  leasesFollowTheLogChecker,
+  leasesSurviveElectionsChecker,
+  noEarlyExpiryChecker,
+} from "./leases.ts";
+import {
+  leaderIsElectedChecker,
+  leasesExpireChecker,
+  membersConvergeChecker,
+  membershipChangesEndChecker,
+  requestsGetResponsesChecker,
+  termSettlesChecker,
+} from "./liveness.ts";
+import { noFalseCorruptionChecker } from "./maintenance.ts";
+import {
+  configurationFollowsTheLogChecker,
+  majoritiesOverlapChecker,
+  onePendingChangeChecker,
+  onlyVotersLeadChecker,
+} from "./membership.ts";
 import { makeAuthStateChecker, makePermissionChecker } from "./permissions.ts";
-import { makeR1, makeR2, makeR3 } from "./reads.ts";
+import { leaseReadsChecker, readIndexChecker, readsSeeWritesChecker } from "./reads.ts";
 import { registryCheckers } from "./registry-checkers.ts";
-import { makeS2, makeS3, makeS5, makeS6, makeS13, makeS16 } from "./replication.ts";
-import { makeM1, makeM2 } from "./revisions.ts";
-import { makeK3 } from "./sessions.ts";
-import { makeN1, makeN2, makeN3 } from "./snapshots.ts";
-import { makeD1, makeD2, makeD3, makeD4 } from "./state-machine.ts";
-import { makeM3, makeM4 } from "./store-results.ts";
-import { makeT1, makeT2 } from "./timing.ts";
-import { makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8 } from "./watches.ts";
+import {
+  acknowledgedIndexChecker,
+  commitByMajorityChecker,
+  followerCommitIndexChecker,
+  leaderOnlyAppendsChecker,
+  logMatchingChecker,
+  sameAppliedEntriesChecker,
+} from "./replication.ts";
+import { keyVersionsChecker, revisionStepsChecker } from "./revisions.ts";
+import { sessionOrderChecker } from "./sessions.ts";
+import {
+  compactionBehindSnapshotsChecker,
+  snapshotContentsChecker,
+  snapshotsNeverRewindChecker,
+} from "./snapshots.ts";
+import {
+  machineDeterminismChecker,
+  machineNeverThrowsChecker,
+  sameMachineResultsChecker,
+  wholeMachineSnapshotsChecker,
+} from "./state-machine.ts";
+import { commandResultsChecker, readResultsChecker } from "./store-results.ts";
+import { electionTimeoutRangeChecker, readLeasePromiseChecker } from "./timing.ts";
+import {
+  watchAtomicityChecker,
+  watchCompletenessChecker,
+  watchEventDetailsChecker,
+  watchFilteringChecker,
+  watchOrderChecker,
+  watchProgressChecker,
+  watchResumptionChecker,
+  watchUniquenessChecker,
+} from "./watches.ts";
 
 const raftCheckers: readonly MakeChecker[] = [
-  ...[makeS1, makeS2, makeS3, makeS4, makeS5, makeS6, makeS7],
-  ...[makeS8, makeS9, makeS10, makeS11, makeS12, makeS13, makeS14, makeS15, makeS16, makeS17],
-  ...[makeC1, makeC2, makeC3, makeC4],
-  ...[makeN1, makeN2, makeN3],
-  ...[makeT1, makeT2],
+  ...[
+    oneLeaderPerTermChecker,
+    logMatchingChecker,
+    leaderOnlyAppendsChecker,
+    leaderCompletenessChecker,
+    sameAppliedEntriesChecker,
+    commitByMajorityChecker,
+    indexesNeverFallChecker,
+  ],
+  ...[
+    oneVotePerTermChecker,
+    durableBeforeSendingChecker,
+    acknowledgedEntriesStayChecker,
+    logReadsWhatWasWrittenChecker,
+    majoritiesKeepCommitsChecker,
+    followerCommitIndexChecker,
+    messagesInOwnTermChecker,
+    leaderHasItsVotesChecker,
+    acknowledgedIndexChecker,
+    votesFitTheLogChecker,
+  ],
+  ...[
+    configurationFollowsTheLogChecker,
+    onePendingChangeChecker,
+    majoritiesOverlapChecker,
+    onlyVotersLeadChecker,
+  ],
+  ...[snapshotContentsChecker, compactionBehindSnapshotsChecker, snapshotsNeverRewindChecker],
+  ...[readLeasePromiseChecker, electionTimeoutRangeChecker],
 ];
 
 /** What clients are promised: reads, commands, revisions, watches, leases, permissions. */
 const clientCheckers: readonly MakeChecker[] = [
-  ...[makeR1, makeR2, makeR3],
-  ...[makeK1, makeK2, makeK3],
-  ...[makeM1, makeM2, makeM3, makeM4],
-  ...[makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8],
-  ...[makeL1, makeL2, makeL3],
+  ...[readsSeeWritesChecker, readIndexChecker, leaseReadsChecker],
+  ...[commandsApplyOnceChecker, leasesFollowTheLogChecker, sessionOrderChecker],
+  ...[revisionStepsChecker, keyVersionsChecker, commandResultsChecker, readResultsChecker],
+  ...[
+    watchFilteringChecker,
+    watchOrderChecker,
+    watchUniquenessChecker,
+    watchAtomicityChecker,
+    watchCompletenessChecker,
+    watchResumptionChecker,
+    watchProgressChecker,
+    watchEventDetailsChecker,
+  ],
+  ...[noEarlyExpiryChecker, leasesSurviveElectionsChecker, leaseQueriesChecker],
   ...[makePermissionChecker, makeAuthStateChecker],
-  makeU1,
+  noFalseCorruptionChecker,
 ];
 
 /** The progress that a healed majority must make. These checkers ignore everything before `liveness-begun`. */
-const livenessCheckers: readonly MakeChecker[] = [makeV1, makeV2, makeV3, makeV4, makeV5, makeV6];
+const livenessCheckers: readonly MakeChecker[] = [
+  leaderIsElectedChecker,
+  termSettlesChecker,
+  requestsGetResponsesChecker,
+  membersConvergeChecker,
+  leasesExpireChecker,
+  membershipChangesEndChecker,
+];
 
 /** Groups by the part of the system that breaks them. */
 export const checkerGroups: Readonly<Record<string, readonly MakeChecker[]>> = {
@@ -65,9 +160,14 @@ export const checkerTitles: ReadonlyMap<string, string> = new Map(
 
 /** Those of the machine come first, since they say in plain words what S5 and N1 see as well. */
 export const machineCheckers: readonly MakeChecker[] = [
-  ...[makeD4, makeD1, makeD3, makeD2],
+  ...[
+    machineNeverThrowsChecker,
+    machineDeterminismChecker,
+    sameMachineResultsChecker,
+    wholeMachineSnapshotsChecker,
+  ],
   ...raftCheckers,
-  ...[makeR1, makeR2, makeR3],
-  ...[makeK1OfCalls, makeK3],
+  ...[readsSeeWritesChecker, readIndexChecker, leaseReadsChecker],
+  ...[makeK1OfCalls, sessionOrderChecker],
   ...livenessCheckers,
 ];

@@ -24,7 +24,7 @@ type StoreCommand = {
  * failed definitely never takes effect (thesis §6.3). Commands are identified by the hash of their bytes, which are unique
  * in a run; the caller's identity is added when they are proposed.
  */
-export function makeK1(): Checker {
+export function commandsApplyOnceChecker(): Checker {
   /** By some bits of the hash of their bytes. */
   const bySlot = new Map<number, StoreCommand>();
   const byCall = new Map<number, StoreCommand>();

@@ -24,7 +24,7 @@ type Marks = {
  * S7: term, commit index and applied index never decrease within an incarnation; a restarted member knows every term that
  * it sent and the snapshot that its log is based on (Raft §5.1, §7; figure 2); snapshot ≤ applied ≤ commit ≤ last.
  */
-export function makeS7(): Checker {
+export function indexesNeverFallChecker(): Checker {
   const all = new MemberMap<Marks>();
   return {
     id: "S7",
@@ -111,7 +111,7 @@ function seeSnapshot(observation: Observation, view: CoreView | null, marks: Mar
  * S9: everything that a message promises is on the sender's disk before it is sent: term, vote, and the acknowledged
  * entries exactly as the leader has them (Raft §5, figure 2: "updated on stable storage before responding").
  */
-export function makeS9(): Checker {
+export function durableBeforeSendingChecker(): Checker {
   return {
     id: "S9",
     title: "persist before send",
@@ -165,7 +165,7 @@ type Owed = { index: number; hash: number };
  * excused, but corruption is not: a member that finds acknowledged entries corrupt must fail to start rather than start
  * without them.
  */
-export function makeS10(): Checker {
+export function acknowledgedEntriesStayChecker(): Checker {
   const owed = new MemberMap<Owed>();
   return {
     id: "S10",
@@ -281,7 +281,7 @@ function seeRecovered(observation: Recovered, owed: MemberMap<Owed>, ghost: Ghos
  * S11: the log returns exactly what was written to it, or an error, to the core and at a restart, even on a damaged disk.
  * O(entries read).
  */
-export function makeS11(): Checker {
+export function logReadsWhatWasWrittenChecker(): Checker {
   return {
     id: "S11",
     title: "no silent corruption",
@@ -326,7 +326,7 @@ function foundOther(node: NodeId, entries: readonly Entry[], log: Chain): string
  * Wiped members do not count, and a joint configuration needs majorities of both halves. The fault atlas bounds the damage,
  * so there are no exceptions. The last committed entry represents all earlier ones. O(voters + entries found), at restarts.
  */
-export function makeS12(): Checker {
+export function majoritiesKeepCommitsChecker(): Checker {
   return {
     id: "S12",
     title: "committed entries survive",

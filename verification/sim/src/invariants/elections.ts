@@ -12,7 +12,7 @@ import { missingMajority } from "./configurations.ts";
  * S1: a term has at most one leader over the whole history (Raft §5.2, figure 3), elected only once: a member that leads
  * the same term again after a crash could write different entries at the same indexes.
  */
-export function makeS1(): Checker {
+export function oneLeaderPerTermChecker(): Checker {
   const leaders = new Map<number, NodeId>();
   return {
     id: "S1",
@@ -40,7 +40,7 @@ export function makeS1(): Checker {
  * may still win after a later leader has committed more. The chain hash at the last of those indexes represents all of
  * them.
  */
-export function makeS4(): Checker {
+export function leaderCompletenessChecker(): Checker {
   return {
     id: "S4",
     title: "leader completeness",
@@ -68,7 +68,7 @@ type Vote = {
 };
 
 /** S8: one vote per term and member, across restarts, and no vote is revoked (Raft §5.2, §5.4.1). */
-export function makeS8(): Checker {
+export function oneVotePerTermChecker(): Checker {
   const votes = new MemberMap<Map<number, Vote>>();
   /** The last hard state that each member wrote in this incarnation. Writes are ordered, whatever was granted meanwhile. */
   const written = new MemberMap<HardState>();
@@ -156,7 +156,7 @@ function voteIn(observation: Observation): (Vote & { readonly term: number }) | 
  * S14: a member sends messages only in its own term (Raft §5.1). The exceptions are a pre-vote, which names the next term,
  * and its response, which names the requested one (thesis §9.6).
  */
-export function makeS14(): Checker {
+export function messagesInOwnTermChecker(): Checker {
   return {
     id: "S14",
     title: "message terms",
@@ -181,7 +181,7 @@ export function makeS14(): Checker {
  *
  * S1 needs two leaders; this check detects the first illegitimate one, even if no second appears.
  */
-export function makeS15(): Checker {
+export function leaderHasItsVotesChecker(): Checker {
   /** The granted votes by term, only for terms that have any. */
   const grants = new Map<number, Map<NodeId, NodeId>>();
   return {
@@ -223,7 +223,7 @@ export function makeS15(): Checker {
  *
  * S4 needs a committed entry among those that are gone, and a won election; this check needs neither.
  */
-export function makeS17(): Checker {
+export function votesFitTheLogChecker(): Checker {
   /** The last entries of the logs that a voter has accepted, by voter and term. */
   const accepted = new Map<string, readonly { readonly index: number; readonly term: number }[]>();
   return {

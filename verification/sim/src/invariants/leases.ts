@@ -13,7 +13,7 @@ import { historyMemory, historyOf, type RevisionHistory, type Step } from "./rev
  * through committed commands (thesis §6.3). Events that the store emits while applying an entry belong to that entry.
  * (Sessions are evicted by log position; N1 compares them.)
  */
-export function makeK2(): Checker {
+export function leasesFollowTheLogChecker(): Checker {
   /** Each member's events since its last applied entry. */
   const told = new MemberMap<string>();
   /** What happened at an index, where something did; up to `known` nothing else did. */
@@ -74,7 +74,7 @@ type Known = {
  * keep-alive (Gray and Cheriton 1989); ρ is the maximum clock drift. The holder trusts the response, whether it arrives
  * before or after the removal.
  */
-export function makeL1(): Checker {
+export function noEarlyExpiryChecker(): Checker {
   let drift = driftDefault;
   const leases = new Map<bigint, Known>();
   const knownOf = (id: bigint): Known => {
@@ -140,7 +140,7 @@ type Remaining = { readonly term: number; readonly seconds: number; readonly bef
  * cannot know which keep-alives its predecessor acknowledged. A lease's keys are all deleted by the entry that removes it
  * (etcd's leases; README of store-member). A lease that expires in a term was revoked by that term's leader.
  */
-export function makeL2(): Checker {
+export function leasesSurviveElectionsChecker(): Checker {
   let drift = driftDefault;
   /** When the leader of each term was elected. */
   const tookOffice = new Map<number, number>();
@@ -216,7 +216,7 @@ export function makeL2(): Checker {
  * It has its granted TTL and the keys attached at the response's revision. A list contains exactly the leases that the
  * member knows at that point.
  */
-export function makeL3(): Checker {
+export function leaseQueriesChecker(): Checker {
   return {
     id: "L3",
     title: "lease queries",

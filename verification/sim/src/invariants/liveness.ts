@@ -15,7 +15,7 @@ import { historyMemory, historyOf } from "./revision-history.ts";
  * depends on timing). A leader outside that majority also counts. Checked on every role change, and at the first event
  * after the deadline.
  */
-export function makeV1(): Checker {
+export function leaderIsElectedChecker(): Checker {
   let core: readonly NodeId[] = [];
   let untilUs = Number.POSITIVE_INFINITY;
   let withinMs = 0;
@@ -103,7 +103,7 @@ const electionsMax = 5;
  * V2: the healed members' term stops growing and they agree on the leader. No other member can disrupt them forever
  * (pre-votes and leases, thesis §4.2.3, §9.6).
  */
-export function makeV2(): Checker {
+export function termSettlesChecker(): Checker {
   let core: readonly NodeId[] = [];
   let settledAtUs = Number.POSITIVE_INFINITY;
   const late: number[] = [];
@@ -145,7 +145,7 @@ export function makeV2(): Checker {
 }
 
 /** V3: every request to a healed member gets a response (Raft §8; the member's guarantee that every call finishes). */
-export function makeV3(): Checker {
+export function requestsGetResponsesChecker(): Checker {
   const pending = new Map<number, NodeId>();
   return {
     id: "V3",
@@ -174,7 +174,7 @@ export function makeV3(): Checker {
 }
 
 /** V4: once stable, the healed members have applied the same complete log and have the same state (Raft §5.3). */
-export function makeV4(): Checker {
+export function membersConvergeChecker(): Checker {
   let core: readonly NodeId[] = [];
   const digests = new MemberMap<string>();
   return {
@@ -223,7 +223,7 @@ const expiryMs = 15_000;
  * leases). It applies to runs that last long enough, counted from the healed members' first response, because a revocation
  * waits behind a backlog like any write.
  */
-export function makeV5(): Checker {
+export function leasesExpireChecker(): Checker {
   let begunAtUs = Number.POSITIVE_INFINITY;
   let electWithinMs = 0;
   let core: readonly NodeId[] = [];
@@ -258,7 +258,7 @@ export function makeV5(): Checker {
  * V6: every membership change completes, whichever leader began it. A joint configuration is left (thesis §4.3), and a
  * healed learner that was added as a voter is promoted, regardless of other learners (thesis §4.2.1).
  */
-export function makeV6(): Checker {
+export function membershipChangesEndChecker(): Checker {
   return {
     id: "V6",
     title: "membership changes complete",

@@ -12,7 +12,7 @@ export const manualAlarmMemberId = 1n;
  * U1: no member is reported as corrupt. S5 and M3 establish that the states are equal, so a corruption check that finds a
  * difference has compared incomparable hashes, and its alarm stops the whole cluster.
  */
-export function makeU1(): Checker {
+export function noFalseCorruptionChecker(): Checker {
   return {
     id: "U1",
     title: "no false corruption alarm",

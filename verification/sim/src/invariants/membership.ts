@@ -29,7 +29,7 @@ import {
  * applied until the next one is. (Thesis §4.1 uses the append; using the apply means that nothing must be reverted.) It is
  * the same on all members after the same entry, also after a restart or a snapshot.
  */
-export function makeC1(): Checker {
+export function configurationFollowsTheLogChecker(): Checker {
   /** Where changes were ever appended, and in which terms. */
   const changes = new Map<number, Set<number>>();
   return {
@@ -72,7 +72,7 @@ function seeConfig(
  * all of them were already committed (thesis §4.1 and its correction of 2015: otherwise two leaders may change the same
  * configuration independently).
  */
-export function makeC2(): Checker {
+export function onePendingChangeChecker(): Checker {
   const inherited = new MemberMap<number>();
   /** Indexes of the changes in each member's log that are not committed yet, rising: one, or two when this fires. */
   const pending = new MemberMap<readonly number[]>();
@@ -138,7 +138,7 @@ function isChange({ type }: Entry): boolean {
 }
 
 /** C3: every majority of a configuration overlaps every majority of the next (Raft §6, figure 10; thesis §4.1, §4.3). */
-export function makeC3(): Checker {
+export function majoritiesOverlapChecker(): Checker {
   const before = new MemberMap<ConfState>();
   return {
     id: "C3",
@@ -177,7 +177,7 @@ type Grants = { readonly term: number; readonly from: Set<NodeId> };
  * voted in that term. A leader that is removed or demoted steps down at once (Raft §5.2, §6; thesis §4.2.2). S6 covers
  * acknowledgements.
  */
-export function makeC4(): Checker {
+export function onlyVotersLeadChecker(): Checker {
   /** Votes that were sent to a candidate, of the latest term in which there are any. */
   const grants = new MemberMap<Grants>();
   /** Leaders whose configuration has them no more. */

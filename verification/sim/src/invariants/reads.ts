@@ -13,7 +13,7 @@ import { type Lacking, missingMajority } from "./configurations.ts";
  * R1: a linearizable read sees every write acknowledged to any client before the read began (Herlihy and Wing 1990; thesis
  * §6.4). Revisions represent states.
  */
-export function makeR1(): Checker {
+export function readsSeeWritesChecker(): Checker {
   return {
     id: "R1",
     title: "linearizable read",
@@ -26,7 +26,7 @@ export function makeR1(): Checker {
  * entry of its own term, and after a majority has acknowledged heartbeats sent after the request (thesis §6.4). It checks
  * forwarded reads, whose requests and responses are messages. With lease reads, R3 replaces the heartbeat round.
  */
-export function makeR2(): Checker {
+export function readIndexChecker(): Checker {
   return {
     id: "R2",
     title: "ReadIndex",
@@ -57,7 +57,7 @@ function judgeReadIndex({
  * that clock drift stays within the margin (thesis §6.4.1). It is checked both in the responses to forwarded reads and at
  * clients, where a stale read lacks an acknowledged write.
  */
-export function makeR3(): Checker {
+export function leaseReadsChecker(): Checker {
   const answers = makeReadResponses(judgeLease);
   const clients = makeFreshness(
     (read, leaseReads) => read === "lease" || (read === "linearizable" && leaseReads),

@@ -27,7 +27,7 @@ import { difference } from "./registry-records.ts";
 const missingUs = 1_000_000;
 
 /** G3: an instance that sends a heartbeat to a member is discoverable there within a second. */
-export function makeG3(): Checker {
+export function promptDiscoveryChecker(): Checker {
   return {
     id: "G3",
     title: "live instances are discoverable",
@@ -106,7 +106,7 @@ type Siblings = {
  * minutes. Protection begins only with cause, and leaves no silent check passing. It fails open only on request, and then
  * only below the panic threshold or at a partitioned member.
  */
-export function makeG4(): Checker {
+export function protectionChecker(): Checker {
   /** By member and service: unprotected instances that went silent, and when. */
   const losses = new Map<string, Map<string, number>>();
   const released = new Map<string, number>();
@@ -290,7 +290,7 @@ function shortPausesUs({ awakeBefore, awakeSinceUs }: LedgerMember, fromUs: numb
 }
 
 /** G5: no instance expires early because a member was paused, restarted or took over. */
-export function makeG5(): Checker {
+export function noEarlyInstanceExpiryChecker(): Checker {
   return {
     id: "G5",
     title: "paused members remove no live instance",
@@ -313,7 +313,7 @@ const suspicionUs = 6_000_000;
 const roundaboutUs = 6_000_000;
 
 /** G6: a failed link removes no instance and no member, if a third member can relay their state. */
-export function makeG6(): Checker {
+export function relayedStateChecker(): Checker {
   return {
     id: "G6",
     title: "a failed link removes no instance",
@@ -358,7 +358,7 @@ const lingerUs = 40_000_000;
  * G11: once all members have been healthy for long enough, a dead instance is not offered and a hung one is reported as
  * critical.
  */
-export function makeG11(): Checker {
+export function deadInstancesGoChecker(): Checker {
   return {
     id: "G11",
     title: "dead instances are not offered",
@@ -393,7 +393,7 @@ function patienceUs({ checks }: Instance): number {
 type ServiceReport = Observation & { readonly kind: "service-told" };
 
 /** G12: when a drain reports that no caller remains, no watcher of the service last saw the instance as serving. */
-export function makeG12(): Checker {
+export function drainsAreCompleteChecker(): Checker {
   const told = new Map<number, ServiceReport>();
   return {
     id: "G12",

@@ -23,7 +23,7 @@ const withinUs = 5_000_000;
  * member has died, and is back 5 s after the member is. An instance whose heartbeat reached another member meanwhile is adopted,
  * and is left out.
  */
-export function makeG16(): Checker {
+export function hostBoundInstancesChecker(): Checker {
   const hosts = new Map<string, NodeId>();
   const diedAtUs = new Map<NodeId, number>();
   const judgeShown = (

@@ -6,7 +6,7 @@ import { healthOf, keyOf } from "@quorate/registry";
 import type { Checker } from "./checker.ts";
 
 /** G18: an instance drains only at the request of its own process, or of a caller without a fence. */
-export function makeG18(): Checker {
+export function drainsAreRequestedChecker(): Checker {
   /** Addresses of processes that drain, and keys of instances that were drained without a fence. */
   const asked = new Set<string>();
   return {
@@ -27,7 +27,7 @@ export function makeG18(): Checker {
 }
 
 /** G19: an update keeps its instance's drain and reported state. */
-export function makeG19(): Checker {
+export function updatesKeepStateChecker(): Checker {
   return {
     id: "G19",
     title: "an update changes only the description",

@@ -180,7 +180,7 @@ function describe({ node, key, change, calledAtUs }: Operation): string {
 }
 
 /** G13: after a crash or a power loss, a member's journal has everything that the member acknowledged, or something later. */
-export function makeG13(): Checker {
+export function journalKeepsChangesChecker(): Checker {
   return {
     id: "G13",
     title: "acknowledged changes are durable",
@@ -204,7 +204,7 @@ export function makeG13(): Checker {
 }
 
 /** G14: when a member acknowledges a change, every member with a healthy link to it has that change or a later one. */
-export function makeG14(): Checker {
+export function changesReachPeersChecker(): Checker {
   return {
     id: "G14",
     title: "reachable members have every change",
@@ -245,7 +245,7 @@ const resolutionUs = 2000;
  * Heartbeats do not change this. Only instances without a process are checked, because they never expire or register
  * automatically.
  */
-export function makeG15(): Checker {
+export function lastOperationWinsChecker(): Checker {
   return {
     id: "G15",
     title: "the later operation wins",

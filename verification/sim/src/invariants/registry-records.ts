@@ -24,7 +24,7 @@ import {
  * G1: connected members converge, within {@link agreeUs} if all are connected and {@link agreeInTurnUs} otherwise, and they
  * return what they store.
  */
-export function makeG1(): Checker {
+export function registryConvergesChecker(): Checker {
   return {
     id: "G1",
     title: "registries agree after healing",
@@ -101,7 +101,7 @@ function isSame(one: RegistryRecord, other: RegistryRecord | undefined): boolean
  * G2: a member that knows of an explicit removal never shows the instance again or accepts its heartbeats, and only
  * explicit removals are permanent.
  */
-export function makeG2(): Checker {
+export function removalsLastChecker(): Checker {
   const asked = new Set<string>();
   return {
     id: "G2",
@@ -151,7 +151,7 @@ const unsaved = 2_000_000;
  * G7: a watcher never goes back in time. A member's index rises with every change, also across restarts, and no instance is
  * followed by an older version of it.
  */
-export function makeG7(): Checker {
+export function watchersNeverGoBackChecker(): Checker {
   const told = new Map<number, ServiceReport>();
   return {
     id: "G7",
@@ -205,7 +205,7 @@ const toleranceUs = 1_500_000;
  * G8: clock skew decides nothing. A later registration wins over everything that its member could have known, and a manual
  * removal holds for exactly a minute.
  */
-export function makeG8(): Checker {
+export function skewDecidesNothingChecker(): Checker {
   /** The latest registration of each instance. */
   const registered = new Map<string, Sign>();
   /** When an operator had an instance removed last. */
@@ -272,7 +272,7 @@ export function makeG8(): Checker {
 const sweepUs = 61_000_000;
 
 /** G10: a member's state is bounded, and it monitors exactly the instances that it owns. */
-export function makeG10(): Checker {
+export function boundedRegistryStateChecker(): Checker {
   /** When members took removals in. */
   const taken = new Map<number, number[]>();
   /** The IDs that each member's journal assigns to it in the CP namespace. It accepts these before it knows the mode, and shows none. */

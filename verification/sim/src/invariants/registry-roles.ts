@@ -12,7 +12,7 @@ type Win = { readonly contender: number; readonly fence: number; readonly atUs: 
  * G9: at most one holder per fence. The winner of a role has a higher fence than all who won it before its request, and
  * from then on no heartbeat with an older fence is accepted.
  */
-export function makeG9(): Checker {
+export function oneHolderPerFenceChecker(): Checker {
   const wins: Win[] = [];
   return {
     id: "G9",
@@ -40,7 +40,7 @@ export function makeG9(): Checker {
  * G17: no process starts to work as the primary while another still does, also if both have the same ID, and also while the
  * first is leaving. Only work that has outlasted its aborted signal and its TTL may overlap.
  */
-export function makeG17(): Checker {
+export function primariesNeverOverlapChecker(): Checker {
   const acting = new Map<number, { readonly fence: number; readonly sinceUs: number }>();
   return {
     id: "G17",
@@ -64,7 +64,7 @@ export function makeG17(): Checker {
 const loadUs = 1_000_000;
 
 /** G20: a member whose store has a CP namespace knows that it is one, even if it started under an alarm. */
-export function makeG20(): Checker {
+export function consistentNamespacesKnownChecker(): Checker {
   const unknownSince = new Map<number, number>();
   return {
     id: "G20",

@@ -16,7 +16,7 @@ type Appended = { readonly term: number; readonly hash: number; readonly other: 
  * S2: two logs with an entry of the same index and term are equal up to it (Raft §5.3, figure 3). Compared by chain hash,
  * so one comparison per appended entry is enough.
  */
-export function makeS2(): Checker {
+export function logMatchingChecker(): Checker {
   /** By index: what was ever appended there; nearly always of one term. */
   const seen: (Appended | undefined)[] = [];
   return {
@@ -46,7 +46,7 @@ export function makeS2(): Checker {
 }
 
 /** S3: a leader never overwrites or shortens its own log, it only appends (Raft §5.3, figure 3). */
-export function makeS3(): Checker {
+export function leaderOnlyAppendsChecker(): Checker {
   return {
     id: "S3",
     title: "leader append-only",
@@ -73,7 +73,7 @@ export function makeS3(): Checker {
  * S5: all members apply the same entries, once each, in order and only when committed, and reach the same states (Raft
  * §5.4.3, figure 3). Entries without a command do not reach the state machine, so its indexes may have gaps.
  */
-export function makeS5(): Checker {
+export function sameAppliedEntriesChecker(): Checker {
   /** By index, the digest of the first member that applied the entry. */
   const digests: (string | undefined)[] = [];
   /** The state machine's index, in its current incarnation. */
@@ -121,7 +121,7 @@ export function makeS5(): Checker {
  * S6: a leader commits by counting only entries of its own term (Raft §5.4.2) that a majority has on disk: in both halves
  * of a joint configuration (Raft §6), and counting itself only once its own write is durable (thesis §10.2.1). O(voters).
  */
-export function makeS6(): Checker {
+export function commitByMajorityChecker(): Checker {
   return {
     id: "S6",
     title: "commit rule",
@@ -156,7 +156,7 @@ type Matches = { term: number; readonly acked: MemberMap<number> };
  * verified) (Raft §5.3, figure 2). A heartbeat verifies nothing: it carries no more than the receiver acknowledged. The
  * messages that wait at a member are few: those that could raise its commit index.
  */
-export function makeS13(): Checker {
+export function followerCommitIndexChecker(): Checker {
   const waiting = new MemberMap<Raising[]>();
   const matches = new MemberMap<Matches>();
   return {
@@ -284,7 +284,7 @@ type Verified = { readonly term: number; readonly lastIndexes: number[] };
  * entries) or a committed index (Raft §5.3; the specification's `mmatchIndex`). Later entries were not compared and must
  * not be acknowledged.
  */
-export function makeS16(): Checker {
+export function acknowledgedIndexChecker(): Checker {
   const waiting = new MemberMap<Verified>();
   return {
     id: "S16",

@@ -10,7 +10,7 @@ import { historyMemory, historyOf, type RevisionHistory } from "./revision-histo
  * M1: the revision rises by one for a command that changes any number of keys, and not at all for other commands. All
  * members report the same revision for the same entry (etcd's data model; README of the store, invariant 4).
  */
-export function makeM1(): Checker {
+export function revisionStepsChecker(): Checker {
   /** By index. */
   const revisions: (number | undefined)[] = [];
   return {
@@ -38,7 +38,7 @@ export function makeM1(): Checker {
  * M2: create, mod and version of a key agree with what was committed, and a read below the compacted revision fails (etcd's
  * data model; README of the store, invariants 5 and 6). O(rows read).
  */
-export function makeM2(): Checker {
+export function keyVersionsChecker(): Checker {
   let compacted = 0;
   /** Reads in progress: the requested revision, and the compacted revision at that time. */
   const calls = new Map<number, { readonly at: number; readonly compacted: number }>();

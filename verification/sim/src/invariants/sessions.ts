@@ -27,7 +27,7 @@ const originNumbers = 3;
  * known from its opening until it is closed, or evicted from a full table as the least recently used. Every request counts
  * as a use, including a retry (thesis §6.3).
  */
-export function makeK3(): Checker {
+export function sessionOrderChecker(): Checker {
   let sessionsMax = Number.POSITIVE_INFINITY;
   /** By index, as leaders of different terms wrote them there. */
   const written = new Map<number, SessionEntry[]>();

@@ -14,7 +14,7 @@ import { describeConfig, latestConfig } from "./configurations.ts";
  * §5.1, §6.3). The state when it was taken, when it is restored, and on a member that continues from that index is the
  * same.
  */
-export function makeN1(): Checker {
+export function snapshotContentsChecker(): Checker {
   /** Of state, sessions and members together. */
   const digests = new Map<number, string>();
   /** The same at index 1, by cluster incarnation. A founder may store the first state of a bootstrap that the others repeat. */
@@ -103,7 +103,7 @@ type Covered = {
  * must have everything up to that index, and still have it after a restart. Anything reported as durable must survive a
  * power loss.
  */
-export function makeN2(): Checker {
+export function compactionBehindSnapshotsChecker(): Checker {
   const all = new MemberMap<Covered>();
   return {
     id: "N2",
@@ -192,7 +192,7 @@ function seeCut(node: NodeId, upTo: number, covered: Covered): string | null {
  * N3: a snapshot never moves a member backwards: neither its core behind its commit index, nor its log and state behind its
  * applied index (Raft §7, figure 13).
  */
-export function makeN3(): Checker {
+export function snapshotsNeverRewindChecker(): Checker {
   return {
     id: "N3",
     title: "snapshots never roll back state",

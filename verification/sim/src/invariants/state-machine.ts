@@ -13,7 +13,7 @@ type First = { readonly node: NodeId; readonly digest: string };
  * §3.2, the replicated state machine). Checked at every digest. Any nondeterministic input that the machine used is
  * reported as the likely cause.
  */
-export function makeD1(): Checker {
+export function machineDeterminismChecker(): Checker {
   const firsts = new Map<number, First>();
   const strayed = new Set<string>();
   return {
@@ -56,7 +56,7 @@ type Known = { readonly index: number; readonly digest: string };
  * D2: a snapshot contains the whole state (Raft §7): a new machine restored from it has the same digest, and so has a
  * member that continues from it.
  */
-export function makeD2(): Checker {
+export function wholeMachineSnapshotsChecker(): Checker {
   const applied: Known[] = [];
   return {
     id: "D2",
@@ -94,7 +94,7 @@ export function makeD2(): Checker {
 type FirstResult = { readonly node: NodeId; readonly result: string };
 
 /** D3: a command has the same result in every incarnation of every member, so it does not matter which member responds. */
-export function makeD3(): Checker {
+export function sameMachineResultsChecker(): Checker {
   const firsts = new Map<number, FirstResult>();
   const strayed = new Set<string>();
   return {
@@ -130,7 +130,7 @@ const remedy =
  * D4: the machine never throws. An invalid command must produce a result, the same on every member. An exception would
  * crash every member that reaches the entry, and again after every restart.
  */
-export function makeD4(): Checker {
+export function machineNeverThrowsChecker(): Checker {
   return {
     id: "D4",
     title: "the machine never throws",

@@ -16,7 +16,7 @@ type Awaited = { readonly hash: number; readonly command: Command; calls: number
  * M3: on every member, whatever its history, every command has the model's result in every field, and the client receives
  * exactly the result of the command that it sent (etcd's API reference; README of the store, invariants 1, 3 and 8).
  */
-export function makeM3(): Checker {
+export function commandResultsChecker(): Checker {
   const awaited = new Map<number, Awaited>();
   const byCall = new Map<number, Awaited>();
   let known = 0;
@@ -102,7 +102,7 @@ function isSame(one: unknown, other: unknown): boolean {
  * request and response. A read is rejected only for a reason that held by then (etcd's API reference; README of the store,
  * invariant 6). R1 to R3 bound its staleness.
  */
-export function makeM4(): Checker {
+export function readResultsChecker(): Checker {
   return {
     id: "M4",
     title: "read results",

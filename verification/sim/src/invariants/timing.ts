@@ -15,7 +15,7 @@ type Heard = { readonly term: number; readonly round: number; readonly atUs: num
  * its arrival, even across restarts, except in a leadership transfer (thesis §6.4.1). A read is stale only if a majority
  * violates this at the worst moment; this check detects the first member that does.
  */
-export function makeT1(): Checker {
+export function readLeasePromiseChecker(): Checker {
   const heard = new MemberMap<Heard>();
   const answered = new MemberMap<Heard>();
   let promisedUs = 0;
@@ -76,7 +76,7 @@ const unexplainedUsMax = 2_000_000;
  * T2: election timeouts stay within the configured range, and are no longer than link latencies and recent writes justify,
  * because they determine how long a lost leader goes undetected (Raft §5.6).
  */
-export function makeT2(): Checker {
+export function electionTimeoutRangeChecker(): Checker {
   const lives = new MemberMap<Adaption>();
   let timing: TickTiming | null = null;
   return {

@@ -152,7 +152,7 @@ const deliveries = ["watch-delivered"] as const;
 /**
  * W1: a watch delivers only events that match its keys, event types and start revision (etcd's watch guarantees: filtered).
  */
-export function makeW1(): Checker {
+export function watchFilteringChecker(): Checker {
   return makeWatchChecker("W1", "filtered", deliveries, ({ groups }, { opened }) => {
     for (const { revision, events } of groups) {
       if (revision < opened.startRevision)
@@ -166,7 +166,7 @@ export function makeW1(): Checker {
 }
 
 /** W2: a watch delivers revisions in their order (etcd's watch guarantees: ordered). */
-export function makeW2(): Checker {
+export function watchOrderChecker(): Checker {
   return makeWatchChecker("W2", "ordered", deliveries, ({ groups }, { opened, lastRevision }) => {
     let last = lastRevision;
     for (const { revision, events } of groups) {
@@ -181,7 +181,7 @@ export function makeW2(): Checker {
 }
 
 /** W3: a watch and its resumptions deliver each change once (etcd's watch guarantees: unique). */
-export function makeW3(): Checker {
+export function watchUniquenessChecker(): Checker {
   return makeWatchChecker("W3", "unique", deliveries, ({ groups }, { opened, delivered }) => {
     let highest = 0;
     for (const [at, { revision, events }] of groups.entries()) {
@@ -212,7 +212,7 @@ function hasKey(events: readonly EventSeen[], key: string, count = events.length
 }
 
 /** W4: a watch delivers a revision whole, in one piece (etcd's watch guarantees: atomic). */
-export function makeW4(): Checker {
+export function watchAtomicityChecker(): Checker {
   return makeWatchChecker("W4", "atomic", deliveries, ({ groups }, { opened, lastRevision }, ghost) => {
     const history = historyOf(ghost);
     let last = lastRevision;
@@ -233,7 +233,7 @@ export function makeW4(): Checker {
  * W5: a watch delivers exactly the requested slice of the committed history, without gaps or differences (etcd's watch
  * guarantees: reliable). W6 covers the time before its first delivery.
  */
-export function makeW5(): Checker {
+export function watchCompletenessChecker(): Checker {
   return makeWatchChecker("W5", "reliable", deliveries, ({ groups }, { opened, lastRevision }, ghost) => {
     const history = historyOf(ghost);
     let last = lastRevision;
@@ -269,7 +269,7 @@ function show({ type, key, value, version }: EventSeen): string {
  * W6: a watch can start at any uncompacted revision, at any member, and misses nothing from there on. A compaction cancels
  * it only if it needs compacted revisions (etcd's watch guarantees: resumable).
  */
-export function makeW6(): Checker {
+export function watchResumptionChecker(): Checker {
   const kinds = ["watch-delivered", "watch-ended"] as const;
   return makeWatchChecker("W6", "resumable", kinds, (told, track, ghost) => {
     const { opened, lastRevision, throughRevision, resumedThrough } = track;
@@ -296,7 +296,7 @@ export function makeW6(): Checker {
  * W7: a progress notification is accurate: every event up to its revision was delivered, and none arrives later (etcd's
  * watch guarantees: bookmarkable).
  */
-export function makeW7(): Checker {
+export function watchProgressChecker(): Checker {
   const kinds = ["watch-delivered", "watch-progress"] as const;
   return makeWatchChecker("W7", "bookmarkable", kinds, (told, track, ghost) => {
     const { opened, throughRevision, lastRevision } = track;
@@ -335,7 +335,7 @@ function seeBookmark(
  * W8: an event includes the key's lease and, if requested and not compacted, the previous version (etcd's `prev_kv`). It
  * applies to watches whose clients report these fields.
  */
-export function makeW8(): Checker {
+export function watchEventDetailsChecker(): Checker {
   return makeWatchChecker("W8", "complete events", deliveries, ({ groups }, { opened }, ghost) => {
     const history = historyOf(ghost);
     for (const { revision, events } of groups) {
