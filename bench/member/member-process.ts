@@ -2,8 +2,8 @@
  * A process with one member, which the benchmark controls over the IPC channel. It exits with its parent.
  */
 
+import { startMember } from "@quorate/machine-member/node";
 import type { Member } from "@quorate/member";
-import { startMember } from "@quorate/member/node";
 import { type SelfTime, startProfile } from "../profile.ts";
 import { serveCalls } from "../remote-process.ts";
 import { CountingMachine } from "./counting-machine.ts";

@@ -20,7 +20,7 @@ function layer(imports: string, rules: Partial<Layer> = {}): Layer {
   return { imports: names, testImports: [], isPure: false, isSeamed: false, ...rules };
 }
 
-const memberStack = "raft storage transport machine member store registry store-member";
+const memberStack = "raft storage transport machine member machine-member store registry store-member";
 const clientStack = "etcd-client coordination client";
 const serverStack = `${memberStack} registry-server etcd-api rpc server`;
 
@@ -34,7 +34,8 @@ const libraries = {
   store: layer("", { isSeamed: true }),
   registry: layer("raft", { isPure: true, isSeamed: true }),
   machine: layer("", { testImports: ["member"], isPure: true }),
-  member: layer("raft storage transport machine", { testImports: ["store"], isSeamed: true }),
+  member: layer("raft storage transport", { testImports: ["store"], isSeamed: true }),
+  "machine-member": layer("raft storage machine member", { isSeamed: true }),
   "store-member": layer("budget raft storage transport member store", { isSeamed: true }),
   "registry-server": layer("budget storage member store registry store-member etcd-api", { isSeamed: true }),
   archive: layer("raft storage transport member store store-member", {
@@ -56,9 +57,11 @@ const libraries = {
   coordination: layer("etcd-api machine etcd-client"),
   client: layer("etcd-api machine etcd-client coordination", { testImports: ["daemon"] }),
   discovery: layer("etcd-api registry etcd-client client", { testImports: ["rpc", "server"] }),
-  operations: layer("storage registry store-member archive etcd-api server etcd-client coordination client doctor"),
+  operations: layer(
+    "storage registry store-member archive etcd-api server etcd-client coordination client doctor",
+  ),
   quorate: layer(
-    `storage transport machine member store store-member etcd-api rpc server daemon ${clientStack}`,
+    `storage transport machine member machine-member store store-member etcd-api rpc server daemon ${clientStack}`,
   ),
   terminal: layer("daemon operations"),
 };

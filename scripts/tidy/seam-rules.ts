@@ -8,7 +8,7 @@ import { layers, seamModules, seamUses } from "./layering.ts";
 import { placeOf, type Tree } from "./tree.ts";
 
 /** A disk machine's own code writes real files, so no simulated disk can stand in for its directory. Time and network stay seams. */
-const diskMachineFolder = "packages/member/src/disk/";
+const diskMachineFolder = "packages/machine-member/src/disk/";
 
 /** Simulated packages use this folder of `foundation`, so it follows their rules. */
 const bytesFolder = "packages/foundation/src/bytes/";

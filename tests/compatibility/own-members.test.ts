@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { defineMachine } from "@quorate/machine/define";
 import { until } from "@quorate/testkit";
-import { itemsOf, listMachine, listSpec, names, ownMembers, patient } from "../member/own-members.ts";
+import { itemsOf, listMachine, listSpec, names, ownMembers, patient } from "../machine-member/own-members.ts";
 import { releasedLibrary } from "../support/previous-release.ts";
 
 const options = { timeout: 180_000 };

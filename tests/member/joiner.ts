@@ -3,7 +3,8 @@
  * lines, and exits with the parent.
  */
 
-import { lookUpMember, readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
+import { startMember } from "@quorate/machine-member/node";
+import { lookUpMember, readMemberIdentity, type TlsFiles } from "@quorate/member/node";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
 /** The command-line argument, in JSON. */

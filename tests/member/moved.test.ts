@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { startMember } from "@quorate/machine-member/node";
 import { type Member, MemberError, type SourcedEvent } from "@quorate/member";
-import { startMember } from "@quorate/member/node";
 import { freePort, scratch, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 

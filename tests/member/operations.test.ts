@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { rescueMember, startMember } from "@quorate/member/node";
+import { rescueMember, startMember } from "@quorate/machine-member/node";
 import { freePort, scratch } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 

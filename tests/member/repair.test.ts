@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { startMember } from "@quorate/machine-member/node";
 import type { Member } from "@quorate/member";
-import { startMember } from "@quorate/member/node";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 

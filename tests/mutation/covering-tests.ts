@@ -45,6 +45,7 @@ const foldersDefault = [
   "verification",
   "tests/archive",
   "tests/client",
+  "tests/machine-member",
   "tests/member",
   "tests/server",
 ];

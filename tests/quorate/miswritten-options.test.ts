@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { openRegistry } from "@quorate/discovery";
-import { rescueMember, restoreMember } from "@quorate/member/node";
+import { rescueMember, restoreMember } from "@quorate/machine-member/node";
 import { inspectArchive, rescueCluster, restoreSnapshot } from "@quorate/operations";
 import { connect, defineMachine, join, startMember, startServer, startStoreMember } from "@quorate/quorate";
 import { scratch } from "@quorate/testkit";

@@ -2,8 +2,8 @@
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { startMember } from "@quorate/machine-member/node";
 import { MemberError } from "@quorate/member";
-import { startMember } from "@quorate/member/node";
 import { encodeCommand, type Outcome, putRequest, rangeRequest, Store, StoreMachine } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 

@@ -4,12 +4,12 @@
  */
 
 import { ByteWriter, noBytes } from "@quorate/foundation/bytes";
+import { insideCommand } from "@quorate/foundation/command-scope";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import type { ChangeEntry, EntryCommand } from "./change-entry.ts";
 import { type ChangeRecord, recordChanges } from "./change-record.ts";
 import type { ChangeState } from "./change-state.ts";
 import { rowHeapBytes } from "./command-ledger.ts";
-import { insideCommand } from "./command-scope.ts";
 import type { CommandContext, MachineCommands, MachineVersion } from "./define-machine.ts";
 import { grownBytes } from "./growth.ts";
 import { type Field, fillFields } from "./initial-fields.ts";

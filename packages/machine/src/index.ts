@@ -13,7 +13,6 @@ export {
   majorityTimeMs,
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
-export { isInCommand } from "./command-scope.ts";
 export { type Field, fieldsOf, findNewFields } from "./initial-fields.ts";
 export { type LoggedError, logError, reviveError } from "./logged-error.ts";
 export { decodeEntry, encodeCommand, encodeEntry, StateDecoder } from "./machine-format.ts";
@@ -28,17 +27,5 @@ export {
   OutcomeComparison,
   type Topic,
 } from "./outcome-comparison.ts";
-export type {
-  Command,
-  DurableFlusher,
-  DurableState,
-  PacedWriter,
-  ResultCodec,
-  Sidecars,
-  SnapshotPurpose,
-  SnapshotReader,
-  SnapshotWriter,
-  StateMachine,
-} from "./state-machine.ts";
 export { runQuery } from "./transaction.ts";
 export { copyValue, readValue, writeValue } from "./value-codec.ts";

@@ -8,6 +8,7 @@
 import { ByteWriter, crc32, encodeText } from "@quorate/foundation/bytes";
 import { definiteError } from "@quorate/foundation/member-error";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
+import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "@quorate/foundation/state-machine";
 import { ChangeState, type CheckpointReader, checkpointReader } from "./change-state.ts";
 import { claimOf, encodeClaim } from "./command-claim.ts";
 import { CommandLedger } from "./command-ledger.ts";
@@ -44,7 +45,6 @@ import {
 } from "./machine-outcome.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import { OutcomeComparison } from "./outcome-comparison.ts";
-import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "./state-machine.ts";
 import { StateReaders } from "./state-readers.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";

@@ -6,7 +6,7 @@
  */
 
 import { crc32, crc32c } from "@quorate/foundation/bytes";
-import { insideCommand } from "./command-scope.ts";
+import { insideCommand } from "@quorate/foundation/command-scope";
 import { classOf, type MachineVersion, versionsOf } from "./define-machine.ts";
 import { StateDecoder, StateEncoder, type VersionedState } from "./machine-format.ts";
 

@@ -6,8 +6,8 @@
  * state to anything outside it.
  */
 
+import { insideCommand } from "@quorate/foundation/command-scope";
 import { type BeforeChange, Change, ChangeKind, performChange } from "./change.ts";
-import { insideCommand } from "./command-scope.ts";
 import type { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
 import { ArrayOverlay, type KeyedOverlay } from "./overlay.ts";

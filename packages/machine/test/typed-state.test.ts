@@ -3,12 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { conflictOf } from "@quorate/foundation/machine-conflict";
 import { FormatError } from "@quorate/foundation/record-reader";
+import type { SnapshotReader } from "@quorate/foundation/state-machine";
 import { checkStateMachine } from "@quorate/member";
 import { randomStream } from "@quorate/testkit/random";
 import { defineMachine, type MachineVersion } from "../src/define-machine.ts";
-import { encodeEntry, type MachineOutcome, MachineRunner, type SnapshotReader } from "../src/index.ts";
-import { conflictOf, identityOf } from "../src/machine-identity.ts";
+import { encodeEntry, type MachineOutcome, MachineRunner } from "../src/index.ts";
+import { identityOf } from "../src/machine-identity.ts";
 import { runCommand, runQuery } from "../src/transaction.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {

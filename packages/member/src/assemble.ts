@@ -3,7 +3,7 @@
  */
 
 import { definiteError } from "@quorate/foundation/member-error";
-import type { StateMachine } from "@quorate/machine";
+import type { StateMachine } from "@quorate/foundation/state-machine";
 import type { NodeId, Random } from "@quorate/raft";
 import type { IsolationMark, RecordFile, Volume } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";

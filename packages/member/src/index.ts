@@ -9,32 +9,15 @@ export {
   type MemberErrorCode,
 } from "@quorate/foundation/member-error";
 export { FormatError } from "@quorate/foundation/record-reader";
-export {
-  type Command,
-  createStateMachine,
-  decodeEntry,
-  encodeEntry,
-  type MachineOutcome,
-  MachineRunner,
-  type PacedWriter,
-  type ResultCodec,
-  type SnapshotPurpose,
-  type SnapshotReader,
-  type SnapshotWriter,
-  type StateMachine,
-} from "@quorate/machine";
-export {
-  type CommandContext,
-  type CommandInput,
-  type CommandResult,
-  defineMachine,
-  isMachine,
-  type Machine,
-  type MachineCommands,
-  type MachineSpec,
-  type MachineVersion,
-  versionsOf,
-} from "@quorate/machine/define";
+export type {
+  Command,
+  PacedWriter,
+  ResultCodec,
+  SnapshotPurpose,
+  SnapshotReader,
+  SnapshotWriter,
+  StateMachine,
+} from "@quorate/foundation/state-machine";
 export {
   assembleMember,
   closeLinks,
@@ -60,6 +43,7 @@ export type { Instant, Preconditions } from "./cluster/preconditions.ts";
 export { decodeRemovalNotice } from "./cluster/removal-notice.ts";
 export {
   better,
+  entriesAfter,
   type NewBeginning,
   type RescueReport,
   rescue,
@@ -68,6 +52,7 @@ export {
 } from "./cluster/rescue.ts";
 export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
+export { DamageError } from "./damage.ts";
 export {
   type AutopilotTiming,
   autopilotTimingDefault,
@@ -76,7 +61,6 @@ export {
   namesToJoin,
   type ReplicaRole,
 } from "./discovery/settings.ts";
-export type { DiskMember } from "./disk/disk-member.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
@@ -91,15 +75,6 @@ export type { WriteReport } from "./loop/log-writer.ts";
 export type { PendingRead, Proposed, Waiter } from "./loop/waiters.ts";
 export type { WriteTimesReport } from "./loop/write-times.ts";
 export {
-  MachineMember,
-  type MachineSession,
-  type ProposeArguments,
-  type ProposeOptions,
-} from "./machine/machine-member.ts";
-/** @internal */
-export { OutcomeReporter } from "./machine/outcome-reporter.ts";
-export { VersionSwitch } from "./machine/version-switch.ts";
-export {
   type AddOptions,
   type CallOptions,
   type ChangeOptions,
@@ -107,6 +82,7 @@ export {
   type ReadOptions,
   type ReadyOptions,
   type SetStatusOptions,
+  untilAborted,
 } from "./member.ts";
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
@@ -118,10 +94,13 @@ export {
   type StateReconstructor,
 } from "./repair/repairable-state.ts";
 export { checkStateMachine, type StateMachineReport } from "./replica/check-state-machine.ts";
+export { checkedMachine } from "./replica/checked-machine.ts";
+export { decodeEnvelope } from "./replica/envelope.ts";
 export type { ClusterOrigin } from "./replica/first-state.ts";
 export { OfflineReplica } from "./replica/offline-replica.ts";
+export { concatenate, copyChunks, encodeHead, sidecarNames } from "./replica/replica-head.ts";
 export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";
-export { autopilotRequester } from "./replica/roster.ts";
+export { autopilotRequester, describeMember } from "./replica/roster.ts";
 export { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 export { resolveTiming, type TickTiming, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 export type { MemberTracer, SendTraceNote } from "./tracer.ts";

@@ -4,12 +4,10 @@
 
 import { describeMiswrittenOption, isCausedBy } from "@quorate/foundation";
 import { isLoopbackAddress } from "@quorate/foundation/loopback";
+import { conflictOf } from "@quorate/foundation/machine-conflict";
 import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
-import type { StateMachine } from "@quorate/machine";
-import { isMachine, type Machine } from "@quorate/machine/define";
-import { type DiskMachine, isDiskMachine } from "@quorate/machine/define-disk";
-import { conflictOf, diskIdentityOf } from "@quorate/machine/identity";
+import type { StateMachine } from "@quorate/foundation/state-machine";
 import type { NodeId } from "@quorate/raft";
 import { DataDirectory, LogStore, NodeDisk, Volume } from "@quorate/storage";
 import {
@@ -30,13 +28,11 @@ import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./clu
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
 import { newcomerId, openDiscovery, ownAddresses } from "./discovery/node-discovery.ts";
 import { readForming } from "./discovery/settings.ts";
-import type { DiskMember } from "./disk/disk-member.ts";
 import { type Host, makeNodeHost } from "./host.ts";
 import { IdentityGuard } from "./identity/identity-guard.ts";
 import { clusterIdOf, memberIdOf } from "./ids.ts";
 import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
-import type { MachineMember } from "./machine/machine-member.ts";
 import type { Member } from "./member.ts";
 import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles } from "./node-settings.ts";
 import { memberLimitsDefault } from "./options.ts";
@@ -64,7 +60,7 @@ export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts"
 export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";
 export { checkFree, makeDirectory, withNewLog } from "./new-directory.ts";
 export { storedRoster } from "./replica/stored-roster.ts";
-export type { StartHooks } from "./start.ts";
+export type { StartHooks, StartPlan } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {
   checkPeerCredentials,
@@ -78,103 +74,8 @@ export {
   recordChosenPort,
 };
 
-/** Settings of {@link startMember} for a machine from `defineMachine`. */
-export type StartMachineSettings<State, Commands> = Omit<StartSettings<unknown>, "stateMachine"> & {
-  readonly machine: Machine<State, Commands>;
-};
-
-/** Settings of {@link startMember} for a machine from `defineDiskMachine`. */
-export type StartDiskSettings<State, Input, Result> = Omit<
-  StartSettings<unknown>,
-  "stateMachine" | "origin"
-> & {
-  readonly machine: DiskMachine<State, Input, Result>;
-};
-
-/**
- * Starts a member of a new or running cluster, or restarts one from its data. Resolves when the member participates;
- * the members of a new cluster wait for each other.
- *
- * It replicates either `machine`, from `defineMachine` or `defineDiskMachine`, or a `stateMachine` that handles bytes and snapshots itself.
- * The data directory records the member's ID, so `id` is needed only at the first start.
- * @throws MemberError, StorageError, TransportError; nothing is left running
- */
-export function startMember<State, Commands>(
-  settings: StartMachineSettings<State, Commands>,
-): Promise<MachineMember<State, Commands>>;
-export function startMember<State, Input, Result>(
-  settings: StartDiskSettings<State, Input, Result>,
-): Promise<DiskMember<State, Input, Result>>;
-export function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>>;
-export async function startMember(
-  settings:
-    | StartSettings<unknown>
-    | StartMachineSettings<unknown, unknown>
-    | StartDiskSettings<unknown, unknown, unknown>,
-): Promise<unknown> {
-  return startMemberOn(makeNodeHost(), settings);
-}
-
-/** Loads the modules that {@link startMemberOn} needs for machines, so that no start in virtual time waits for real files. @internal */
-export async function loadMachineModules(): Promise<void> {
-  await Promise.all([
-    import("@quorate/machine"),
-    import("./machine/machine-member.ts"),
-    import("./disk/disk-start.ts"),
-  ]);
-}
-
-/** {@link startMember} on the given host. @internal */
-export async function startMemberOn(
-  host: Host,
-  settings:
-    | StartSettings<unknown>
-    | StartMachineSettings<unknown, unknown>
-    | StartDiskSettings<unknown, unknown, unknown>,
-): Promise<unknown> {
-  checkPlaces(settings);
-  if ("machine" in settings === "stateMachine" in settings)
-    throw definiteError("invalid", "give either machine, from defineMachine(), or stateMachine");
-  if ("stateMachine" in settings) {
-    if (isMachine(settings.stateMachine) || isDiskMachine(settings.stateMachine))
-      throw definiteError("invalid", "pass the result of defineMachine() as machine, not as stateMachine");
-    return startStateMachine(host, { ...settings, stateMachine: checkedMachine(settings.stateMachine) });
-  }
-  const { machine, ...rest } = settings;
-  if (isDiskMachine(machine)) return startOnDisk(host, machine, rest);
-  // Servers load this file too, and have no use for typed machines.
-  const { MachineRunner } = await import("@quorate/machine");
-  const { MachineMember } = await import("./machine/machine-member.ts");
-  const runner = new MachineRunner(machine);
-  return new MachineMember(
-    await startStateMachine(host, { ...rest, stateMachine: runner }),
-    runner,
-    host.clock,
-    host.wallNow,
-  );
-}
-
-async function startOnDisk(
-  host: Host,
-  machine: DiskMachine<unknown, unknown, unknown>,
-  settings: NodeSettings,
-): Promise<DiskMember<unknown, unknown, unknown>> {
-  warnOfUnknownOptions<NodeSettings>("startMember", settings, nodeSettingNames);
-  checkPeerCredentials(settings);
-  const directory = new DataDirectory(host.disk, settings);
-  const machineIdentity = diskIdentityOf(machine.disk.name);
-  await checkMachineOf(directory, machineIdentity);
-  const { startDiskMember } = await import("./disk/disk-start.ts");
-  const started = await startDiskMember(host, machine.disk, { ...settings, machineIdentity }, (one, plan) =>
-    startFromDirectory(host, one, plan),
-  );
-  await recordMachine(directory, machineIdentity, started);
-  if (settings.exitOnFailure ?? true) exitWith({ name: settings.name, failed: started.failed });
-  await recordChosenPort(started.member, started);
-  return started;
-}
-
-async function startStateMachine<Result>(
+/** Starts a member that replicates a `StateMachine`, or restarts one from its data. @internal */
+export async function startStateMachine<Result>(
   host: Host,
   settings: StartSettings<Result>,
 ): Promise<Member<Result>> {
@@ -210,8 +111,8 @@ export function checkPlaces(settings: object): void {
   if (miswritten !== null) throw definiteError("invalid", miswritten);
 }
 
-/** Stops `owner` on failure. */
-function recordMachine(
+/** Records whose data the directory holds. Stops `owner` on failure. @internal */
+export function recordMachine(
   directory: DataDirectory,
   identity: string,
   owner: { stop(): Promise<void> },
@@ -222,7 +123,8 @@ function recordMachine(
   });
 }
 
-async function checkMachineOf(directory: DataDirectory, identity: string | undefined): Promise<void> {
+/** @throws MemberError `wrong-cluster` if the directory holds the data of another machine @internal */
+export async function checkMachineOf(directory: DataDirectory, identity: string | undefined): Promise<void> {
   const conflict = identity && conflictOf(identity, (await directory.readMachine()) ?? "");
   if (conflict)
     throw definiteError(
@@ -497,7 +399,7 @@ export async function lookUpMemberOn(host: Host, settings: LookUpSettings): Prom
   }
 }
 
-/** Settings of {@link rescueMember}. */
+/** Settings of `rescueMember`. */
 export type RescueSettings<Result> = {
   readonly name: string;
   /** The old cluster's token; default `quorate`. */
@@ -517,61 +419,22 @@ export type RescueSettings<Result> = {
   readonly sessionsMax?: number;
 };
 
-/** Settings of {@link rescueMember} for a machine from `defineDiskMachine`. */
-export type RescueDiskSettings = Omit<RescueSettings<unknown>, "stateMachine"> & {
-  readonly machine: DiskMachine<unknown, never, unknown>;
-};
-
-/** Settings of {@link restoreMember}. */
-export type RestoreMemberSettings = Pick<
-  RescueDiskSettings,
-  "machine" | "name" | "address" | "newToken" | "newDataDir"
-> & {
-  /** The path of a file from `backup`. */
-  readonly backup: string;
-};
-
-/**
- * Creates a one-member cluster from the backup of a machine from `defineDiskMachine`. Then call `startMember` with the new token and
- * directory, and add the other members with empty directories. After an error, nothing is left in `newDataDir`.
- * @throws MemberError `invalid` for a damaged backup; `wrong-cluster` for that of a machine with another name; `refused` for the backup's
- * own token, or a directory in use; the machine's errors
- */
-export async function restoreMember(settings: RestoreMemberSettings): Promise<void> {
+/** Checks the settings that all kinds of rescue share. @throws MemberError `invalid`, `refused` @internal */
+export function checkRescue(settings: Pick<RescueSettings<unknown>, "token" | "newToken">): void {
   checkPlaces(settings);
-  if (!isDiskMachine(settings.machine))
-    throw definiteError("invalid", "restoreMember needs machine, from defineDiskMachine()");
-  const { restoreDiskMember } = await import("./disk/new-cluster.ts");
-  await restoreDiskMember(makeNodeHost(), settings.machine.disk, settings);
-}
-
-/**
- * Disaster recovery: creates a one-member cluster from a survivor of a cluster that has permanently lost its quorum;
- * see `rescue.ts` for the rules. Then call `startMember` with the new token and directory, and `addMember` for the
- * others, which start with the new token and empty directories.
- * @throws MemberError `refused`, `invalid`, `wrong-cluster`; StorageError
- */
-export async function rescueMember<Result>(
-  settings: RescueSettings<Result> | RescueDiskSettings,
-): Promise<RescueReport> {
-  checkPlaces(settings);
-  const { name, token = "quorate", newToken, dataDir, address } = settings;
+  const { token = "quorate", newToken } = settings;
   if (newToken === token) {
     throw definiteError(
       "refused",
       "the new cluster needs another token: with the old one, former members could reconnect with conflicting data",
     );
   }
-  if ("machine" in settings) {
-    if (!isDiskMachine(settings.machine))
-      throw definiteError(
-        "invalid",
-        "machine must be from defineDiskMachine(); for one from defineMachine(), pass createStateMachine(machine) as stateMachine",
-      );
-    const { rescueDiskMember } = await import("./disk/new-cluster.ts");
-    return rescueDiskMember(makeNodeHost(), settings.machine.disk, settings);
-  }
-  const { stateMachine } = settings;
+}
+
+/** Creates a one-member cluster from a survivor's log; see `cluster/rescue.ts` for the rules. @internal */
+export async function rescueStateMachine<Result>(settings: RescueSettings<Result>): Promise<RescueReport> {
+  checkRescue(settings);
+  const { name, token = "quorate", newToken, dataDir, address, stateMachine } = settings;
   if ((stateMachine.durable?.appliedIndex ?? 0) > 0 && settings.isStateCopy !== true)
     throw definiteError("refused", `a rescue would change this state machine's files; ${copyRemedy}`);
   const disk = new NodeDisk();

@@ -7,13 +7,13 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { defineMachine } from "@quorate/machine/define";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
+import { Tally } from "@quorate/testkit/fixtures/member/tally";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { findRunningMember, openDiscovery } from "../src/discovery/node-discovery.ts";
 import { makeNodeHost } from "../src/host.ts";
-import { startMember } from "../src/node.ts";
+import { startStateMachine } from "../src/node.ts";
 
 const identity = { clusterId: 1n, memberId: 1 };
 const access = { secret: "0123456789abcdef0123456789abcdef" };
@@ -64,12 +64,11 @@ for (const [own, theirs] of [
     timeout: 30_000,
   }, async (t) => {
     const dataDir = mkdtempSync(`${tmpdir()}/quorate-`);
-    const machine = defineMachine({ initial: {}, commands: {} });
-    const { member } = await startMember({
+    const member = await startStateMachine(makeNodeHost(), {
       name: "a",
       peers: { a: "127.0.0.1:0" },
       dataDir,
-      machine,
+      stateMachine: new Tally(),
       ...theirs,
     });
     t.after(() => member.stop().then(() => rmSync(dataDir, { recursive: true })));

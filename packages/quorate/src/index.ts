@@ -5,8 +5,10 @@
 
 import type { Client, ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import type { DiskMember, MachineMember, Member } from "@quorate/member";
-import type { StartDiskSettings, StartMachineSettings, StartSettings } from "@quorate/member/node";
+import type { DiskMember, MachineMember } from "@quorate/machine-member";
+import type { StartDiskSettings, StartMachineSettings } from "@quorate/machine-member/node";
+import type { Member } from "@quorate/member";
+import type { StartSettings } from "@quorate/member/node";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
@@ -33,21 +35,12 @@ export type {
 } from "@quorate/client";
 export { ClientError, type ClientErrorCode } from "@quorate/etcd-client/error";
 export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
-export { defineMachine } from "@quorate/machine/define";
+export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
 export { type DiskMachine, type DiskMachineSpec, defineDiskMachine } from "@quorate/machine/define-disk";
-export type {
-  Command,
-  CommandContext,
-  DiskMember,
-  Machine,
-  MachineMember,
-  MachineSession,
-  Member,
-  SnapshotReader,
-  SnapshotWriter,
-  StateMachine,
-} from "@quorate/member";
-export type { StartDiskSettings, StartMachineSettings, StartSettings } from "@quorate/member/node";
+export type { DiskMember, MachineMember, MachineSession } from "@quorate/machine-member";
+export type { StartDiskSettings, StartMachineSettings } from "@quorate/machine-member/node";
+export type { Command, Member, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
+export type { StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";

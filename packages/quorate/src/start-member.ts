@@ -1,24 +1,18 @@
 /**
- * The published `startMember`: that of `@quorate/member/node`, with the log of `join`.
+ * The published `startMember`: that of `@quorate/machine-member/node`, with the log of `join`.
  */
 
 import { EventLog } from "@quorate/daemon/event-log";
 import { type CodedLine, levelOfCode, levelOfLine } from "@quorate/foundation/log-events";
 import { definiteError } from "@quorate/foundation/member-error";
+import type { DiskMember, MachineMember } from "@quorate/machine-member";
 import {
-  type DiskMember,
-  type MachineMember,
-  type Member,
-  memberIdOf,
-  type SourcedEvent,
-} from "@quorate/member";
-import {
-  peerSpecs,
   type StartDiskSettings,
   type StartMachineSettings,
-  type StartSettings,
   startMember as start,
-} from "@quorate/member/node";
+} from "@quorate/machine-member/node";
+import { type Member, memberIdOf, type SourcedEvent } from "@quorate/member";
+import { peerSpecs, type StartSettings } from "@quorate/member/node";
 import type { ServerLog } from "@quorate/server";
 import { logRule, toServerLog } from "./join/application-log.ts";
 import { standardErrorLog } from "./join/standard-error-log.ts";

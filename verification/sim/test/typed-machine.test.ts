@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defineMachine, type MachineOutcome } from "@quorate/member";
+import type { MachineOutcome } from "@quorate/machine";
+import { defineMachine } from "@quorate/machine/define";
 import {
   type Checker,
   defineMachineWorkload,

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes, randomInt, randomUUID } from "node:crypto";
 import { test } from "node:test";
-import { defineMachine, type MachineVersion } from "@quorate/member";
+import { defineMachine, type MachineVersion } from "@quorate/machine/define";
 import {
   defineMachineWorkload,
   describeVerdict,

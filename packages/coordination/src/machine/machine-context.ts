@@ -7,8 +7,8 @@ import { type ClientError, closedError, isUnreachable } from "@quorate/etcd-clie
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { setDeadline } from "@quorate/foundation";
+import { conflictOf } from "@quorate/foundation/machine-conflict";
 import type { MachineVersion } from "@quorate/machine/define";
-import { conflictOf } from "@quorate/machine/identity";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
 import { MachineCode } from "./machine-code.ts";
 import { MachineKeys } from "./machine-keys.ts";

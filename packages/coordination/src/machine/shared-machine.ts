@@ -8,10 +8,10 @@ import { checkFunction, checkOptions, type Rules, rule } from "@quorate/etcd-cli
 import { withinText } from "@quorate/etcd-client/call-failure";
 import { ClientError, problemOf, toClientError } from "@quorate/etcd-client/error";
 import { within } from "@quorate/etcd-client/within";
+import { isInCommand } from "@quorate/foundation/command-scope";
 import {
   encodeCommand,
   findIdProblem,
-  isInCommand,
   type MachineOutcome,
   MachineRunner,
   messageOf,

@@ -3,8 +3,8 @@
  */
 
 import type { Clock } from "@quorate/foundation";
+import { rejectionInsideCommand } from "@quorate/foundation/command-scope";
 import { definiteError } from "@quorate/foundation/member-error";
-import { rejectionInsideCommand } from "@quorate/machine/command-scope";
 
 /** The calls that propose commands at one member. @internal */
 export class CommandCalls {

@@ -18,7 +18,7 @@
  */
 
 import { definiteError } from "@quorate/foundation/member-error";
-import type { StateMachine } from "@quorate/machine";
+import type { StateMachine } from "@quorate/foundation/state-machine";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import type { CompleteLog } from "../member-log.ts";
 import { rescueRequester } from "../migrations.ts";

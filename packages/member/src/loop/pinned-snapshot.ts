@@ -3,7 +3,7 @@
  */
 
 import { encodeText } from "@quorate/foundation/bytes";
-import type { SnapshotReader } from "@quorate/machine";
+import type { SnapshotReader } from "@quorate/foundation/state-machine";
 import type { Snapshot } from "@quorate/raft";
 import { ContentChecksum } from "@quorate/storage";
 import type { SnapshotReader as Transfer } from "@quorate/transport";

@@ -8,7 +8,7 @@
  */
 
 import { isCausedBy, toError } from "@quorate/foundation";
-import type { SnapshotReader } from "@quorate/machine";
+import type { SnapshotReader } from "@quorate/foundation/state-machine";
 import {
   emptyConfState,
   type HardState,

@@ -5,7 +5,7 @@
  * backlog that builds up during a commit is split into several. An in-memory machine needs none of this.
  */
 
-import type { DurableState } from "@quorate/machine";
+import type { DurableState } from "@quorate/foundation/state-machine";
 import { nextIteration } from "../clock.ts";
 import type { LoopContext } from "./context.ts";
 

@@ -2,7 +2,7 @@
  * What a repair needs of a state machine that has its own disk.
  */
 
-import type { DurableState } from "@quorate/machine";
+import type { DurableState } from "@quorate/foundation/state-machine";
 import type { NodeId } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
 import { sidecarNames } from "../replica/replica-head.ts";

@@ -2,7 +2,7 @@
  * A checker for the usual mistakes in state machines.
  */
 
-import type { Command, SnapshotReader, StateMachine } from "@quorate/machine";
+import type { Command, SnapshotReader, StateMachine } from "@quorate/foundation/state-machine";
 import { checkedMachine } from "./checked-machine.ts";
 
 /** The result of `checkStateMachine`. */

@@ -3,9 +3,9 @@
  * member would continue before its work is done.
  */
 
+import { insideCommand } from "@quorate/foundation/command-scope";
 import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
-import type { StateMachine } from "@quorate/machine";
-import { insideCommand } from "@quorate/machine/command-scope";
+import type { StateMachine } from "@quorate/foundation/state-machine";
 import { checkBytes, copyBytes } from "../given-bytes.ts";
 
 /** By method: checks what it has returned, and returns what the member gets. */

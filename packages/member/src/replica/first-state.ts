@@ -5,7 +5,7 @@
  */
 
 import { definiteError } from "@quorate/foundation/member-error";
-import type { DurableState } from "@quorate/machine";
+import type { DurableState } from "@quorate/foundation/state-machine";
 import { lockedOrigin } from "../ids.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";

@@ -2,7 +2,7 @@
  * Rebuilds a durable state machine from a snapshot and the committed entries after it, without a member.
  */
 
-import type { DurableState, StateMachine } from "@quorate/machine";
+import type { DurableState, StateMachine } from "@quorate/foundation/state-machine";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { CompleteLog } from "../member-log.ts";
 import { memberLimitsDefault } from "../options.ts";

@@ -14,7 +14,7 @@
 
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
-import type { PacedWriter, SnapshotReader, SnapshotWriter } from "@quorate/machine";
+import type { PacedWriter, SnapshotReader, SnapshotWriter } from "@quorate/foundation/state-machine";
 
 /** The snapshot header, which precedes the machine's state. */
 export type Head = {

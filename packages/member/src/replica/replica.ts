@@ -15,7 +15,7 @@ import type {
   SnapshotReader,
   SnapshotWriter,
   StateMachine,
-} from "@quorate/machine";
+} from "@quorate/foundation/state-machine";
 import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
 import { errorOfResult } from "./checked-machine.ts";
 import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";

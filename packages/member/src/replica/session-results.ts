@@ -12,7 +12,7 @@
 import { ByteWriter, encodeText, equalBytes } from "@quorate/foundation/bytes";
 import { indeterminateError } from "@quorate/foundation/member-error";
 import { decodeText } from "@quorate/foundation/record-reader";
-import type { ResultCodec } from "@quorate/machine";
+import type { ResultCodec } from "@quorate/foundation/state-machine";
 import { copyBytes } from "../given-bytes.ts";
 
 /** What a session stores in place of a result that its codec rejects. */

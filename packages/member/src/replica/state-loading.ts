@@ -5,7 +5,7 @@
 
 import { isCausedBy } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
-import type { DurableState, PacedWriter, StateMachine } from "@quorate/machine";
+import type { DurableState, PacedWriter, StateMachine } from "@quorate/foundation/state-machine";
 import type { Snapshot } from "@quorate/raft";
 import type { CompleteLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";

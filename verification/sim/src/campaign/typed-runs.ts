@@ -2,7 +2,7 @@
  * Mixes runs of a built-in typed machine into the store's campaigns, so that they cover its snapshots and migrations.
  */
 
-import { defineMachine } from "@quorate/member";
+import { defineMachine } from "@quorate/machine/define";
 import { machineCheckers } from "../invariants/all-checkers.ts";
 import type { Plan } from "../plan/plan.ts";
 import { makeMachineSubject } from "../plugin/machine-subject.ts";

@@ -3,7 +3,7 @@
  * stack, and are in `@quorate/stack-sim`.
  */
 
-import type { MachineVersion } from "@quorate/member";
+import type { MachineVersion } from "@quorate/machine/define";
 import type { Plan } from "../plan/plan.ts";
 import { ScenarioError } from "../scenario/field-schemas.ts";
 import { ModuleShapeError } from "./module-shape.ts";

@@ -2,16 +2,9 @@
  * A custom state machine as the subject of a run.
  */
 
-import {
-  assembleMember,
-  type MachineOutcome,
-  MachineRunner,
-  type Member,
-  OutcomeReporter,
-  type SourcedEvent,
-  type StateMachine,
-  VersionSwitch,
-} from "@quorate/member";
+import { type MachineOutcome, MachineRunner } from "@quorate/machine";
+import { OutcomeReporter, VersionSwitch } from "@quorate/machine-member";
+import { assembleMember, type Member, type SourcedEvent, type StateMachine } from "@quorate/member";
 import { ChurnClient } from "../clients/maintenance-clients.ts";
 import {
   type ResultProblem,

@@ -3,7 +3,7 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
-import { isMachine } from "@quorate/member";
+import { isMachine } from "@quorate/machine/define";
 import type { SimulationPlugin } from "./plugin.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
 import { simulateTyped } from "./typed-machine.ts";

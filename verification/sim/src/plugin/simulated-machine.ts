@@ -3,7 +3,8 @@
  * behaviour.
  */
 
-import type { MachineVersion, StateMachine } from "@quorate/member";
+import type { MachineVersion } from "@quorate/machine/define";
+import type { StateMachine } from "@quorate/member";
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Model } from "../linearizability/history.ts";
 

@@ -8,13 +8,8 @@
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { errorMessage } from "@quorate/foundation";
-import {
-  type Command,
-  decodeEntry,
-  type SnapshotReader,
-  type SnapshotWriter,
-  type StateMachine,
-} from "@quorate/member";
+import { decodeEntry } from "@quorate/machine";
+import type { Command, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
 import type { MachineSeen } from "../observe/observation.ts";
 import { RunningHash } from "../observe/observation-hash.ts";
 import type { See } from "../observe/witness.ts";

@@ -2,13 +2,8 @@
  * Machines from `defineMachine` in the simulator: their workload, and a rolling deploy of their versions during each run.
  */
 
-import {
-  type CommandInput,
-  type Machine,
-  MachineRunner,
-  type MachineVersion,
-  versionsOf,
-} from "@quorate/member";
+import { MachineRunner } from "@quorate/machine";
+import { type CommandInput, type Machine, type MachineVersion, versionsOf } from "@quorate/machine/define";
 import { Priority } from "@quorate/testkit/virtual-time";
 import type { User } from "../clients/workload.ts";
 import type { World } from "../world/world.ts";

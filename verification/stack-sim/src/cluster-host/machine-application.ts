@@ -3,7 +3,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { type MachineVersion, versionsOf } from "@quorate/member";
+import { type MachineVersion, versionsOf } from "@quorate/machine/define";
 import type { HostedMachine, Plan } from "@quorate/sim";
 import type { Round } from "../run/round.ts";
 import { MachineCallers } from "./machine-callers.ts";

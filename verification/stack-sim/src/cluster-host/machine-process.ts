@@ -3,7 +3,7 @@
  */
 
 import { type Client, ClientError, type SharedMachine } from "@quorate/client";
-import type { MachineVersion } from "@quorate/member";
+import type { MachineVersion } from "@quorate/machine/define";
 import type { Application } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../run/round.ts";
 import { type TracedCommands, type TracedState, traceMachine } from "./traced-machine.ts";

@@ -10,7 +10,7 @@ import {
   type MachineCommands,
   type MachineVersion,
   versionsOf,
-} from "@quorate/member";
+} from "@quorate/machine/define";
 import type { RunUserCode } from "./user-code.ts";
 
 /** The user's state, and the token of each command that has taken effect, in order. */

@@ -2,16 +2,16 @@
  * Starts the members of a run through `startMember`, and passes calls into their processes.
  */
 
+import type { DiskMember, MachineMember } from "@quorate/machine-member";
+import { type StartMachineSettings, startMemberOn } from "@quorate/machine-member/node";
 import {
   type CallOptions,
-  type DiskMember,
-  type MachineMember,
   type Member,
   MemberError,
   type MemberEvent,
   type MemberLimits,
 } from "@quorate/member";
-import { type Host, type StartMachineSettings, startMemberOn } from "@quorate/member/node";
+import type { Host } from "@quorate/member/node";
 import type { ProcessGate, Running } from "@quorate/sim";
 import type { SimulatedMachine, SimulatedTestbed } from "../simulated/simulated-testbed.ts";
 import type { Case } from "./plan.ts";

@@ -4,7 +4,6 @@
 
 import { pause } from "@quorate/foundation";
 import { type MemberEvent, type MemberLimits, memberIdOf } from "@quorate/member";
-import { loadMachineModules } from "@quorate/member/node";
 import type { Plan, RandomStream } from "@quorate/sim";
 import { type RoundFaults, RunAborted } from "../run/cluster-run.ts";
 import type { Recorder } from "../run/round.ts";
@@ -22,10 +21,7 @@ const settleMs = 3000;
 
 /** Drives a plan's run with this case. */
 export function memberDriver(plan: Plan, planted: Case): Driver {
-  return {
-    prepare: loadMachineModules,
-    drive: (testbed, faults) => new MemberRun(testbed, plan, planted).run(faults),
-  };
+  return { drive: (testbed, faults) => new MemberRun(testbed, plan, planted).run(faults) };
 }
 
 class MemberRun {

@@ -2,8 +2,8 @@
  * The two machines of these runs: a list of tokens, on disk or in memory. Each process gets its own copy of the code, with its own flaws.
  */
 
+import { defineMachine } from "@quorate/machine/define";
 import { type DiskMachine, defineDiskMachine } from "@quorate/machine/define-disk";
-import { defineMachine } from "@quorate/member";
 import { DiskError, type HostDisk } from "@quorate/storage";
 
 /** Appends its token. Flaws act only on a `marked` command. A `poison` command throws everywhere, after it has appended the token. */

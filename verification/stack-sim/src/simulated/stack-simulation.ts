@@ -17,9 +17,8 @@ import { SimulatedTestbed } from "./simulated-testbed.ts";
 /** Receives the trace of a run: the workloads' notes and the servers' log lines. It must not affect the run. */
 export type Trace = (atMs: number, source: string, text: string) => void;
 
-/** Takes the place of the servers and their workloads. `prepare` runs in real time. */
+/** Takes the place of the servers and their workloads. */
 export type Driver = {
-  prepare(): Promise<void>;
   drive(testbed: SimulatedTestbed, faults: RoundFaults): Promise<void>;
 };
 
@@ -76,7 +75,6 @@ export class StackSimulation {
 
   async run(): Promise<RunReport> {
     const { time } = this.world;
-    await this.driver?.prepare();
     this.testbed.clock.setTimer(() => {
       this.drive().then(
         () => (this.verdict ??= { kind: "pass" }),

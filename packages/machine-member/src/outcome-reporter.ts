@@ -1,0 +1,176 @@
+/**
+ * Proposes one member's marks and reports for the comparison of outcomes; see `outcome-comparison.ts`.
+ */
+
+import { type CancelTimer, pause } from "@quorate/foundation";
+import { definiteError } from "@quorate/foundation/member-error";
+import type { ComparisonEntry, OutcomeComparison, Topic } from "@quorate/machine";
+import type { Member, MemberClock } from "@quorate/member";
+
+/** A typed machine's runner, or a disk machine's. */
+export type ComparedMachine = {
+  readonly comparison: OutcomeComparison;
+  encode(entry: ComparisonEntry, hasBegun: true): Uint8Array;
+  /** When a digest may be computed again, on the monotonic clock. Absent if the machine has none. */
+  readonly digestDueMs?: number | undefined;
+  /** Whether its commands wait for a later entry, so that it would not get to a mark. */
+  readonly isWaiting?: boolean;
+};
+
+/** The first version of the peer protocol whose members know marks and reports. */
+const comparisonProtocol = 8;
+/** The leader logs a mark so long after a command. Whatever is missing from the log is proposed again at this interval. */
+const tickMs = 500;
+/** The limit of a proposal, of the wait for the peers' handshakes, and of the wait in `stop()`. */
+const waitMsMax = 1000;
+const pollMs = 5;
+/** The third voter usually ends a dispute within a round trip. */
+const disputeMsMin = 250;
+
+export class OutcomeReporter {
+  private readonly member: Member<unknown>;
+  private readonly machine: ComparedMachine;
+  private readonly clock: MemberClock;
+  private tick: CancelTimer | null = null;
+  private isStepDue = false;
+  private handshakes: Promise<void> | null = null;
+  private beginning: Promise<unknown> | null = null;
+  /** The latest round that was reported since the last tick. Null while a report is in flight. */
+  private readonly reported: Record<Topic, number | null> = { outcomes: 0, digests: 0 };
+  private dispute: { readonly subject: string; readonly sinceMs: number } | null = null;
+
+  constructor(member: Member<unknown>, machine: ComparedMachine, clock: MemberClock) {
+    this.member = member;
+    this.machine = machine;
+    this.clock = clock;
+    member.beforeStop = () => this.finish();
+    machine.comparison.onChange = (isEntry) => this.schedule(isEntry);
+    this.schedule(true);
+  }
+
+  /** Await it before a command. If the members can compare their outcomes, the first mark then precedes that command in the log. */
+  async begin(): Promise<void> {
+    if (this.machine.comparison.state !== null) return;
+    await (this.handshakes ??= this.awaitHandshakes());
+    this.markFirst();
+  }
+
+  /** @throws MemberError `refused` while this member does not know whether it or another voter is wrong */
+  checkAgreement(): void {
+    const { dispute } = this;
+    if (dispute !== null && this.clock.now() - dispute.sinceMs >= disputeMsMin)
+      throw definiteError(
+        "refused",
+        `${dispute.subject} differ between the voters, and no majority has agreed; start the missing voters, and give all members the same deterministic code`,
+      );
+  }
+
+  private async awaitHandshakes(): Promise<void> {
+    const { clock, machine, member } = this;
+    const deadlineMs = clock.now() + waitMsMax;
+    while (
+      machine.comparison.state === null &&
+      member.isRunning &&
+      this.protocols.includes(null) &&
+      clock.now() < deadlineMs
+    )
+      await pause(clock, pollMs);
+  }
+
+  /** A restart forgets the handshakes, so the first mark must not wait for the first command. */
+  private beginAsLeader(): void {
+    if (this.member.isLeader) this.markFirst();
+    this.schedule(false);
+  }
+
+  /** A command need not wait for the mark, because proposals keep their order. */
+  private markFirst(): void {
+    if (this.beginning !== null || this.machine.comparison.state !== null) return;
+    if (!this.protocols.every((protocol) => (protocol ?? 0) >= comparisonProtocol)) return;
+    this.beginning = this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.beginning = null));
+  }
+
+  /** Of each peer's latest handshake. */
+  private get protocols(): readonly (number | null)[] {
+    const { member } = this;
+    return member
+      .status()
+      .peers.filter(({ id }) => id !== member.id && !member.hasDeparted(id))
+      .map(({ protocolVersion }) => protocolVersion);
+  }
+
+  private get topics(): readonly Topic[] {
+    return this.machine.digestDueMs === undefined ? ["outcomes"] : ["outcomes", "digests"];
+  }
+
+  /** The machine calls this while it applies, so the work follows later. */
+  private schedule(isUrgent: boolean): void {
+    if (isUrgent && !this.isStepDue) {
+      this.isStepDue = true;
+      this.clock.setTimer(() => this.report(), 0);
+    } else this.tick ??= this.clock.setTimer(() => this.onTick(), tickMs);
+  }
+
+  private onTick(): void {
+    const { clock, machine, member } = this;
+    const { comparison } = machine;
+    this.tick = null;
+    if (!member.isRunning) return;
+    if (comparison.state === null) return this.beginAsLeader();
+    for (const topic of this.topics) {
+      const isDue = topic === "outcomes" || clock.now() >= (machine.digestDueMs ?? 0);
+      if (member.isLeader && isDue && machine.isWaiting !== true && comparison.needsMark(topic))
+        void this.propose({ kind: "mark", topic });
+      this.reported[topic] &&= 0;
+    }
+    this.report();
+  }
+
+  private report(): void {
+    const { clock, member, reported, topics } = this;
+    const { comparison } = this.machine;
+    this.isStepDue = false;
+    if (!member.isRunning) return;
+    if (comparison.state === null) return this.beginAsLeader();
+    const voters = member.history().at(-1)?.config.voters ?? [];
+    const [subject] = topics.flatMap((topic) => comparison.describeDispute(topic, voters) ?? []);
+    this.dispute = subject === undefined ? null : { subject, sinceMs: this.dispute?.sinceMs ?? clock.now() };
+    for (const topic of topics) {
+      const report = comparison.dueReport(topic, member.id, voters);
+      const isOpen = topic === "outcomes" && comparison.state?.outcomes.open.length;
+      if (report !== null || isOpen || subject !== undefined || comparison.needsMark(topic))
+        this.schedule(false);
+      if (report === null || report.index <= (reported[topic] ?? Number.POSITIVE_INFINITY)) continue;
+      reported[topic] = null;
+      void this.propose(report).then(() => {
+        reported[topic] = report.index;
+        this.schedule(true);
+      });
+    }
+  }
+
+  /** Never rejects: the next tick finds what the log lacks. */
+  private propose(entry: ComparisonEntry): Promise<unknown> {
+    return this.member.proposeOwn(this.machine.encode(entry, true), waitMsMax).catch(() => undefined);
+  }
+
+  /** Waits until the commands so far are confirmed. */
+  private async finish(): Promise<void> {
+    const { clock, member } = this;
+    const { comparison } = this.machine;
+    if (member.lead !== 0 && member.isRunning) this.markFirst();
+    await this.beginning;
+    const lastIndex = comparison.state?.commandIndex ?? 0;
+    const deadlineMs = clock.now() + waitMsMax;
+    let isMarking = false;
+    while ((comparison.state?.outcomes.confirmedIndex ?? 0) < lastIndex && clock.now() < deadlineMs) {
+      if (!member.isRunning || member.isIsolated || member.health().hasLostQuorum) break;
+      if (member.isRemovedMember(member.id) || this.machine.isWaiting === true) break;
+      if (!isMarking && (comparison.state?.outcomes.open.at(-1)?.index ?? 0) < lastIndex) {
+        isMarking = true;
+        void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (isMarking = false));
+      }
+      await pause(clock, 1);
+    }
+  }
+}
