@@ -8,7 +8,7 @@ import type { Random } from "@quorate/raft";
 import { type HostDisk, type LogStoreOptions, NodeDisk } from "@quorate/storage";
 import { makeNodeClock, nodeRandom, nodeSockets, nodeWallClock, type Sockets } from "@quorate/transport";
 import type { MemberClock } from "./clock.ts";
-import type { ResolveName } from "./discovery/discovery.ts";
+import type { ResolveName } from "./peer-discovery/discovery.ts";
 
 /** The network, disk, clocks and random source of one process. TLS always uses Node's sockets and files. @internal */
 export type Host = {

@@ -53,14 +53,6 @@ export {
 export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 export { DamageError } from "./damage.ts";
-export {
-  type AutopilotTiming,
-  autopilotTimingDefault,
-  type FormingSettings,
-  isNameToJoin,
-  namesToJoin,
-  type ReplicaRole,
-} from "./discovery/settings.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
@@ -86,6 +78,14 @@ export {
 } from "./member.ts";
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
+export {
+  type AutopilotTiming,
+  autopilotTimingDefault,
+  type FormingSettings,
+  isNameToJoin,
+  namesToJoin,
+  type ReplicaRole,
+} from "./peer-discovery/settings.ts";
 export { requestKind } from "./peer-requests.ts";
 export {
   placeOfState,

@@ -3,13 +3,19 @@
  * that folder. Without the plug-in, a member that has lost its majority waits for an operator.
  */
 
-import type { FoundMember } from "./discovery/affiliation.ts";
-import type { Discovery, Poll } from "./discovery/discovery.ts";
-import type { Heard, MemberStatusResponse, Status, StatusQuestion, Terms } from "./discovery/messages.ts";
-import type { Forming } from "./discovery/settings.ts";
 import type { Judgement } from "./life-cycle/identity-verdicts.ts";
 import type { HoldRecovery, LifeCycle } from "./life-cycle/life-cycle.ts";
 import type { Engine } from "./loop/engine.ts";
+import type { FoundMember } from "./peer-discovery/affiliation.ts";
+import type { Discovery, Poll } from "./peer-discovery/discovery.ts";
+import type {
+  Heard,
+  MemberStatusResponse,
+  Status,
+  StatusQuestion,
+  Terms,
+} from "./peer-discovery/messages.ts";
+import type { Forming } from "./peer-discovery/settings.ts";
 import type { Candidate } from "./replica/roster.ts";
 
 /** Each function returns null for a node that takes no part in a recovery, such as a server. @internal */

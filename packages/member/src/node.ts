@@ -26,8 +26,6 @@ import { assembleMember, type MemberSeams, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
-import { newcomerId, openDiscovery, ownAddresses } from "./discovery/node-discovery.ts";
-import { readForming } from "./discovery/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
 import { IdentityGuard } from "./identity/identity-guard.ts";
 import { clusterIdOf, memberIdOf } from "./ids.ts";
@@ -37,6 +35,8 @@ import type { Member } from "./member.ts";
 import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles } from "./node-settings.ts";
 import { memberLimitsDefault } from "./options.ts";
 import { checkPeerCredentials, linkSecurityOf } from "./peer-credentials.ts";
+import { newcomerId, openDiscovery, ownAddresses } from "./peer-discovery/node-discovery.ts";
+import { readForming } from "./peer-discovery/settings.ts";
 import { placeOfState } from "./repair/repairable-state.ts";
 import { checkedMachine } from "./replica/checked-machine.ts";
 import { withRescueLogs } from "./rescue-logs.ts";
@@ -56,9 +56,9 @@ export {
   nodeRandom,
   type Sockets,
 } from "@quorate/transport";
-export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts";
-export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";
 export { checkFree, makeDirectory, withNewLog } from "./new-directory.ts";
+export { findRunningMember, openDiscovery } from "./peer-discovery/node-discovery.ts";
+export { followOwnHost, waitForOwnHost } from "./peer-discovery/own-host.ts";
 export { storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks, StartPlan } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };

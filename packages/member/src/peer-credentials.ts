@@ -6,8 +6,8 @@ import { isLoopbackAddress } from "@quorate/foundation/loopback";
 import { definiteError } from "@quorate/foundation/member-error";
 import { type TlsOptions } from "@quorate/transport";
 import { peerSpecs } from "./assemble.ts";
-import { namesToJoin } from "./discovery/settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
+import { namesToJoin } from "./peer-discovery/settings.ts";
 
 /** How a node authenticates to its peers. */
 export type PeerCredentials = {

@@ -7,7 +7,6 @@ import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity, RecoveryNote } from "@quorate/storage";
 import type { MemberSeams } from "./assemble.ts";
 import { damageOf } from "./damage.ts";
-import { readForming } from "./discovery/settings.ts";
 import type { Host } from "./host.ts";
 import { askBeforeStart, awaitPollers } from "./identity/removal-check.ts";
 import type { Evidence } from "./life-cycle/decide.ts";
@@ -15,6 +14,7 @@ import { type Decision, LifeCycle, type Recovery } from "./life-cycle/life-cycle
 import { RestartRequest } from "./life-cycle/outcome.ts";
 import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
 import type { NodeSettings } from "./node-settings.ts";
+import { readForming } from "./peer-discovery/settings.ts";
 import type { RepairSeams } from "./repair/damage-watch.ts";
 import { repairData } from "./repair/node-repair.ts";
 import { type PendingRepair, RepairHistory } from "./repair/repair-history.ts";

@@ -14,9 +14,9 @@ import {
   StorageError,
 } from "@quorate/storage";
 import { peerSpecs } from "./assemble.ts";
-import { readForming } from "./discovery/settings.ts";
 import { clusterIdOf, memberIdOf } from "./ids.ts";
 import type { NodeSettings } from "./node-settings.ts";
+import { readForming } from "./peer-discovery/settings.ts";
 import { idInState } from "./repair/local-data.ts";
 import type { RepairableState } from "./repair/repairable-state.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { chooseCluster, type FoundMember, isUnrelated } from "../src/discovery/affiliation.ts";
-import type { Status } from "../src/discovery/messages.ts";
+import { chooseCluster, type FoundMember, isUnrelated } from "../src/peer-discovery/affiliation.ts";
+import type { Status } from "../src/peer-discovery/messages.ts";
 
 test("nodes are unrelated if both list at least three addresses, and know less than half of each other's", () => {
   const scopeOf = (letters: string) => ({ names: letters, addresses: letters.split("") });

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { advance, noVote } from "../src/bootstrap/agreement.ts";
-import type { Founding, Vote } from "../src/discovery/messages.ts";
+import type { Founding, Vote } from "../src/peer-discovery/messages.ts";
 
 type Model = {
   readonly nodes: number;

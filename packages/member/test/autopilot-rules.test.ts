@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { type ClusterView, decide, type Observed } from "../src/autopilot/decide.ts";
-import { autopilotTimingDefault } from "../src/discovery/settings.ts";
+import { autopilotTimingDefault } from "../src/peer-discovery/settings.ts";
 
 const conditions = {
   stable: { healthyMs: 60_000, silentMs: null, failingMs: null },

@@ -7,8 +7,8 @@ import { pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { TestClock } from "@quorate/testkit/clock";
 import { noVote } from "../src/bootstrap/agreement.ts";
-import { Discovery, type PollOptions } from "../src/discovery/discovery.ts";
-import { encodeMessage, type Status } from "../src/discovery/messages.ts";
+import { Discovery, type PollOptions } from "../src/peer-discovery/discovery.ts";
+import { encodeMessage, type Status } from "../src/peer-discovery/messages.ts";
 
 const range = (from: number, length: number): string[] =>
   Array.from({ length }, (_, at) => `10.0.0.${from + at}:2380`);

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { lineageAt } from "../src/discovery/affiliation.ts";
-import type { MemberStatusResponse } from "../src/discovery/messages.ts";
 import { departureIndex, isDepartureProven } from "../src/identity/departure-proof.ts";
 import { judgeClaim, nextClaim } from "../src/life-cycle/identity-verdicts.ts";
+import { lineageAt } from "../src/peer-discovery/affiliation.ts";
+import type { MemberStatusResponse } from "../src/peer-discovery/messages.ts";
 import { Roster } from "../src/replica/roster.ts";
 
 const self = { id: 1, name: "m1" };

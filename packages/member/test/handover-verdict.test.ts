@@ -9,7 +9,7 @@ import {
   type HandoverVerdict,
   type Observed,
 } from "../src/autopilot/decide.ts";
-import { autopilotTimingDefault } from "../src/discovery/settings.ts";
+import { autopilotTimingDefault } from "../src/peer-discovery/settings.ts";
 import type { Departure } from "../src/replica/roster.ts";
 
 const conditions = {

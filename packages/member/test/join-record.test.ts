@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeText } from "@quorate/foundation/bytes";
-import { decodePromises, encodeMessage } from "../src/discovery/messages.ts";
+import { decodePromises, encodeMessage } from "../src/peer-discovery/messages.ts";
 
 const founders =
   '"founders":[{"id":7,"addresses":["10.0.0.1:7380"],"name":"a","placement":{"zone":"","leaderPriority":0}}]';

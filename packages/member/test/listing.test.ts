@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { DataDirectory, NodeDisk } from "@quorate/storage";
 import { scratch } from "@quorate/testkit";
-import { Discovery } from "../src/discovery/discovery.ts";
-import { encodeMessage } from "../src/discovery/messages.ts";
+import { Discovery } from "../src/peer-discovery/discovery.ts";
+import { encodeMessage } from "../src/peer-discovery/messages.ts";
 
 const addressOf = (number: number): string => `10.0.0.${number}:2380`;
 const first = (count: number): string[] => Array.from({ length: count }, (_, at) => addressOf(at + 1));

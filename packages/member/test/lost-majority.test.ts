@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addressesPolledMax, type Status } from "../src/discovery/messages.ts";
 import type { Counted } from "../src/lost-majority/member-roll.ts";
 import { ServingLease } from "../src/lost-majority/serving-lease.ts";
 import { SurvivorPoll } from "../src/lost-majority/survivor-poll.ts";
+import { addressesPolledMax, type Status } from "../src/peer-discovery/messages.ts";
 import { Processes } from "./exploration/processes.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
 

@@ -9,15 +9,6 @@ import { TcpTransport } from "@quorate/transport";
 import { noVote } from "../src/bootstrap/agreement.ts";
 import { Newcomer } from "../src/bootstrap/newcomer.ts";
 import { datedIncarnation } from "../src/cluster/bootstrap.ts";
-import { Discovery } from "../src/discovery/discovery.ts";
-import {
-  anyLeader,
-  encodeMessage,
-  type MemberStatusResponse,
-  type Status,
-  type Vote,
-} from "../src/discovery/messages.ts";
-import { describeShortage } from "../src/discovery/shortage.ts";
 import { IdentityGuard } from "../src/identity/identity-guard.ts";
 import { RivalWatch } from "../src/identity/rival-watch.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
@@ -26,6 +17,15 @@ import { lostMajority } from "../src/lost-majority/plug-in.ts";
 import { ResumedDirectory } from "../src/lost-majority/resumed-directory.ts";
 import { SurvivorPoll } from "../src/lost-majority/survivor-poll.ts";
 import type { RecoveryDeps } from "../src/lost-majority-plug-in.ts";
+import { Discovery } from "../src/peer-discovery/discovery.ts";
+import {
+  anyLeader,
+  encodeMessage,
+  type MemberStatusResponse,
+  type Status,
+  type Vote,
+} from "../src/peer-discovery/messages.ts";
+import { describeShortage } from "../src/peer-discovery/shortage.ts";
 import { type Candidate, Roster } from "../src/replica/roster.ts";
 
 const ignore = (): void => undefined;

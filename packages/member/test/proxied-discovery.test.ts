@@ -11,9 +11,9 @@ import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Tally } from "@quorate/testkit/fixtures/member/tally";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { findRunningMember, openDiscovery } from "../src/discovery/node-discovery.ts";
 import { makeNodeHost } from "../src/host.ts";
 import { startStateMachine } from "../src/node.ts";
+import { findRunningMember, openDiscovery } from "../src/peer-discovery/node-discovery.ts";
 
 const identity = { clusterId: 1n, memberId: 1 };
 const access = { secret: "0123456789abcdef0123456789abcdef" };

@@ -10,11 +10,11 @@ import type { MembershipChanger, Said } from "../cluster/membership-change.ts";
 import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
 import { stepDown } from "../cluster/step-down.ts";
-import { type Admitted, membersMax, votersMax } from "../discovery/messages.ts";
-import type { AutopilotTiming } from "../discovery/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { hasChosenVoters } from "../migrations.ts";
+import { type Admitted, membersMax, votersMax } from "../peer-discovery/messages.ts";
+import type { AutopilotTiming } from "../peer-discovery/settings.ts";
 import { requestKind } from "../peer-requests.ts";
 import {
   type AutopilotState,

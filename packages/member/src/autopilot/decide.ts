@@ -3,7 +3,7 @@
  */
 
 import { majoritySize, type NodeId } from "@quorate/raft";
-import type { AutopilotTiming } from "../discovery/settings.ts";
+import type { AutopilotTiming } from "../peer-discovery/settings.ts";
 import type { MemberInfo, Placement, Roster } from "../replica/roster.ts";
 
 /** One member as the leader sees it. */

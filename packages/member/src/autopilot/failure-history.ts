@@ -3,7 +3,7 @@
  * after a longer time without a failure.
  */
 
-import type { AutopilotTiming } from "../discovery/settings.ts";
+import type { AutopilotTiming } from "../peer-discovery/settings.ts";
 
 /** Fewer failures can be a join followed by a deploy. */
 const flappingFailures = 3;

@@ -10,7 +10,7 @@ import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
-import type { ReplicaRole } from "../discovery/settings.ts";
+import type { ReplicaRole } from "../peer-discovery/settings.ts";
 import { type Drain, requestKind } from "../peer-requests.ts";
 import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
 import type { HandoverVerdict } from "./decide.ts";

@@ -5,14 +5,14 @@
 import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
-import type { Discovery } from "../discovery/discovery.ts";
-import { type Admitted, decodeQuestion, encodeMessage } from "../discovery/messages.ts";
-import type { Forming } from "../discovery/settings.ts";
-import { describeShortage, findShortage, latestShortage } from "../discovery/shortage.ts";
 import type { IdentityGuard } from "../identity/identity-guard.ts";
 import { describeMembership, Presence } from "../identity/presence.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { MemberRecovery } from "../lost-majority-plug-in.ts";
+import type { Discovery } from "../peer-discovery/discovery.ts";
+import { type Admitted, decodeQuestion, encodeMessage } from "../peer-discovery/messages.ts";
+import type { Forming } from "../peer-discovery/settings.ts";
+import { describeShortage, findShortage, latestShortage } from "../peer-discovery/shortage.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import { settingName } from "../terms.ts";
 import { Autopilot } from "./autopilot.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { Ballot, Founding, Vote } from "../discovery/messages.ts";
+import type { Ballot, Founding, Vote } from "../peer-discovery/messages.ts";
 
 export const noVote: Vote = { promised: { round: 0, leader: 0 }, accepted: null };
 

@@ -10,8 +10,15 @@ import type { RecordFile } from "@quorate/storage";
 import { isAddress, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
-import { chooseCluster, type FoundMember } from "../discovery/affiliation.ts";
-import { type Discovery, type Failure, membersAmong, type Poll } from "../discovery/discovery.ts";
+import type { MemberEvent } from "../event.ts";
+import type { PeerFinding } from "../life-cycle/decide.ts";
+import { nextWhileEmpty } from "../life-cycle/entrance.ts";
+import { describeSilence } from "../life-cycle/init-handler.ts";
+import type { Decision, FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
+import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
+import { chooseCluster, type FoundMember } from "../peer-discovery/affiliation.ts";
+import { type Discovery, type Failure, membersAmong, type Poll } from "../peer-discovery/discovery.ts";
 import {
   type Admitted,
   addressesPolledMax,
@@ -23,16 +30,9 @@ import {
   type Question,
   type Vote,
   votersMax,
-} from "../discovery/messages.ts";
-import type { AutopilotTiming, ReplicaRole } from "../discovery/settings.ts";
-import { describeShortage, latestShortage } from "../discovery/shortage.ts";
-import type { MemberEvent } from "../event.ts";
-import type { PeerFinding } from "../life-cycle/decide.ts";
-import { nextWhileEmpty } from "../life-cycle/entrance.ts";
-import { describeSilence } from "../life-cycle/init-handler.ts";
-import type { Decision, FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
-import { RestartRequest } from "../life-cycle/outcome.ts";
-import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
+} from "../peer-discovery/messages.ts";
+import type { AutopilotTiming, ReplicaRole } from "../peer-discovery/settings.ts";
+import { describeShortage, latestShortage } from "../peer-discovery/shortage.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { initCommand, settingName } from "../terms.ts";

@@ -3,16 +3,6 @@
  */
 
 import {
-  type FoundMember,
-  hasDiverged,
-  isOtherIncarnation,
-  isUnrelated,
-  lineageAt,
-} from "../discovery/affiliation.ts";
-import { membersAmong, type Poll } from "../discovery/discovery.ts";
-import type { MemberStatusResponse, Scope } from "../discovery/messages.ts";
-import { adviseForce } from "../discovery/shortage.ts";
-import {
   type Claim,
   type ClaimFinding,
   judgeClaim,
@@ -20,6 +10,16 @@ import {
   moveDelayMs,
   nextClaim,
 } from "../life-cycle/identity-verdicts.ts";
+import {
+  type FoundMember,
+  hasDiverged,
+  isOtherIncarnation,
+  isUnrelated,
+  lineageAt,
+} from "../peer-discovery/affiliation.ts";
+import { membersAmong, type Poll } from "../peer-discovery/discovery.ts";
+import type { MemberStatusResponse, Scope } from "../peer-discovery/messages.ts";
+import { adviseForce } from "../peer-discovery/shortage.ts";
 import { isDepartureProven } from "./departure-proof.ts";
 import {
   type ConflictLog,

@@ -4,7 +4,7 @@
  */
 
 import { majoritySize, type NodeId } from "@quorate/raft";
-import type { MemberStatusResponse } from "../discovery/messages.ts";
+import type { MemberStatusResponse } from "../peer-discovery/messages.ts";
 import type { Roster } from "../replica/roster.ts";
 import type { OwnState } from "./identity-deps.ts";
 

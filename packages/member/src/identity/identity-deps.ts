@@ -6,10 +6,10 @@ import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId } from "@quorate/raft";
 import type { TcpTransport, TransportEvent } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
-import type { Discovery } from "../discovery/discovery.ts";
-import { addressesPolledMax } from "../discovery/messages.ts";
 import type { MemberEvent } from "../event.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
+import type { Discovery } from "../peer-discovery/discovery.ts";
+import { addressesPolledMax } from "../peer-discovery/messages.ts";
 import type { Roster } from "../replica/roster.ts";
 
 /** What a running member, or one under repair, knows of itself. */

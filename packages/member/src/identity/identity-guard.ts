@@ -6,25 +6,25 @@
 import type { NodeId } from "@quorate/raft";
 import type { Verdict } from "@quorate/storage";
 import { isAddress, type TransportEvent } from "@quorate/transport";
+import { exclusion } from "../life-cycle/decide.ts";
+import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
+import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
 import {
   type FoundMember,
   isOtherIncarnation,
   isUnrelated,
   lineageAt,
   withoutLeavers,
-} from "../discovery/affiliation.ts";
-import { membersAmong, type Poll } from "../discovery/discovery.ts";
+} from "../peer-discovery/affiliation.ts";
+import { membersAmong, type Poll } from "../peer-discovery/discovery.ts";
 import {
   type MemberStatusResponse,
   membersMax,
   type Scope,
   type Status,
   type StatusQuestion,
-} from "../discovery/messages.ts";
-import { exclusion } from "../life-cycle/decide.ts";
-import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
-import { RestartRequest } from "../life-cycle/outcome.ts";
-import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
+} from "../peer-discovery/messages.ts";
 import { settingName } from "../terms.ts";
 import { ClaimWatch } from "./claim-watch.ts";
 import {

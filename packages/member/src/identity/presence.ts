@@ -4,16 +4,16 @@
 
 import { MemberError } from "@quorate/foundation/member-error";
 import { none } from "@quorate/raft";
-import type { Discovery } from "../discovery/discovery.ts";
+import { lockedOrigin } from "../ids.ts";
+import type { Engine } from "../loop/engine.ts";
+import type { Discovery } from "../peer-discovery/discovery.ts";
 import {
   addressesPolledMax,
   decodeAdmitted,
   type MemberStatusResponse,
   type StatusQuestion,
-} from "../discovery/messages.ts";
-import { findShortage } from "../discovery/shortage.ts";
-import { lockedOrigin } from "../ids.ts";
-import type { Engine } from "../loop/engine.ts";
+} from "../peer-discovery/messages.ts";
+import { findShortage } from "../peer-discovery/shortage.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { settingName } from "../terms.ts";
 import { departureIndex } from "./departure-proof.ts";

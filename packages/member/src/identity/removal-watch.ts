@@ -3,9 +3,9 @@
  */
 
 import type { Verdict } from "@quorate/storage";
-import { isOtherIncarnation } from "../discovery/affiliation.ts";
-import { membersAmong, type Poll } from "../discovery/discovery.ts";
 import { isRemovalProven, judgeRemoval, type Membership } from "../life-cycle/identity-verdicts.ts";
+import { isOtherIncarnation } from "../peer-discovery/affiliation.ts";
+import { membersAmong, type Poll } from "../peer-discovery/discovery.ts";
 import {
   type ConflictLog,
   type GuardedState,

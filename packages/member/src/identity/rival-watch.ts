@@ -4,17 +4,17 @@
  */
 
 import type { MemberClock } from "../clock.ts";
-import { type FoundMember, isOtherIncarnation } from "../discovery/affiliation.ts";
-import { type Discovery, membersAmong, type Poll } from "../discovery/discovery.ts";
+import type { LifeCycle } from "../life-cycle/life-cycle.ts";
+import { type FoundMember, isOtherIncarnation } from "../peer-discovery/affiliation.ts";
+import { type Discovery, membersAmong, type Poll } from "../peer-discovery/discovery.ts";
 import {
   decodeStatus,
   membersMax,
   type Scope,
   type Standing,
   type StatusQuestion,
-} from "../discovery/messages.ts";
-import { standingOf, tokenMargin, yieldsTo } from "../discovery/rivalry.ts";
-import type { LifeCycle } from "../life-cycle/life-cycle.ts";
+} from "../peer-discovery/messages.ts";
+import { standingOf, tokenMargin, yieldsTo } from "../peer-discovery/rivalry.ts";
 import type { Roster } from "../replica/roster.ts";
 
 type RivalWatchDeps = {

@@ -6,14 +6,14 @@
 import { definiteError } from "@quorate/foundation/member-error";
 import type { Waits } from "@quorate/storage";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
-import type { FoundMember } from "../discovery/affiliation.ts";
-import { type Discovery, membersAmong, type Poll } from "../discovery/discovery.ts";
-import type { MemberStatusResponse, StatusQuestion } from "../discovery/messages.ts";
-import { findShortage } from "../discovery/shortage.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import type { Prospects } from "../life-cycle/life-cycle.ts";
 import { judgeSuccession, judgeSurvival, rankOf } from "../life-cycle/majority-verdicts.ts";
 import type { RecoveryDeps } from "../lost-majority-plug-in.ts";
+import type { FoundMember } from "../peer-discovery/affiliation.ts";
+import { type Discovery, membersAmong, type Poll } from "../peer-discovery/discovery.ts";
+import type { MemberStatusResponse, StatusQuestion } from "../peer-discovery/messages.ts";
+import { findShortage } from "../peer-discovery/shortage.ts";
 import type { Candidate, MemberInfo } from "../replica/roster.ts";
 import { addressesOf, type Roll, rollOf } from "./member-roll.ts";
 import { type Contact, type LeaseView, ServingLease } from "./serving-lease.ts";

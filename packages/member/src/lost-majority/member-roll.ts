@@ -3,9 +3,9 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { leaversOf } from "../discovery/affiliation.ts";
-import type { Loss, Terms } from "../discovery/messages.ts";
 import { isRescueRequester } from "../migrations.ts";
+import { leaversOf } from "../peer-discovery/affiliation.ts";
+import type { Loss, Terms } from "../peer-discovery/messages.ts";
 import type { ConfigVersion, MemberInfo, Placement, Roster } from "../replica/roster.ts";
 
 /** A member of the cluster. A node without data may know only its addresses. */

@@ -5,12 +5,12 @@
 
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import { waitFor } from "../cluster/waiting.ts";
-import type { FoundMember } from "../discovery/affiliation.ts";
-import { membersAmong, type Poll } from "../discovery/discovery.ts";
-import type { MemberStatusResponse } from "../discovery/messages.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import { judgeResumption } from "../life-cycle/majority-verdicts.ts";
 import type { Haste, RecoveryDeps } from "../lost-majority-plug-in.ts";
+import type { FoundMember } from "../peer-discovery/affiliation.ts";
+import { membersAmong, type Poll } from "../peer-discovery/discovery.ts";
+import type { MemberStatusResponse } from "../peer-discovery/messages.ts";
 
 /** How long a start waits to learn whether any member has kept running. */
 const pollWaitMs = 5000;

@@ -2,9 +2,9 @@
  * A node without data founds no cluster while one that it has seen may exist. This finds out when all members of that one are gone.
  */
 
-import type { Poll } from "../discovery/discovery.ts";
-import type { Heard } from "../discovery/messages.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
+import type { Poll } from "../peer-discovery/discovery.ts";
+import type { Heard } from "../peer-discovery/messages.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { type Counted, lossOf, termsOf } from "./member-roll.ts";
 import { SurvivorPoll } from "./survivor-poll.ts";

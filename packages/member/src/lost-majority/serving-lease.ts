@@ -2,7 +2,7 @@
  * For how long a member may serve although others could give it up. It has no I/O.
  */
 
-import type { Listing } from "../discovery/discovery.ts";
+import type { Listing } from "../peer-discovery/discovery.ts";
 
 /**
  * What a poll has found at an address.

@@ -3,7 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { membersAmong, type Poll, refuses } from "../discovery/discovery.ts";
+import { membersAmong, type Poll, refuses } from "../peer-discovery/discovery.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { addressesOf, type Roll } from "./member-roll.ts";
 import type { SurvivorView } from "./survivor-poll.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Poll, refuses } from "../discovery/discovery.ts";
-import { addressesPolledMax, anyLeader, type Heard, type Status } from "../discovery/messages.ts";
+import { type Poll, refuses } from "../peer-discovery/discovery.ts";
+import { addressesPolledMax, anyLeader, type Heard, type Status } from "../peer-discovery/messages.ts";
 import type { Counted } from "./member-roll.ts";
 
 /** One poll. Its responses are only those of this deployment's nodes. */

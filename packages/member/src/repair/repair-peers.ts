@@ -8,7 +8,7 @@ import type { DamagedLog } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import type { MemberSeams } from "../assemble.ts";
 import { completeTransport } from "../custom-seams.ts";
-import { decodeQuestion, encodeMessage } from "../discovery/messages.ts";
+import { decodeQuestion, encodeMessage } from "../peer-discovery/messages.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { Roster } from "../replica/roster.ts";
 import { encodeTail, noTail, TailSurvey } from "../tail-survey.ts";

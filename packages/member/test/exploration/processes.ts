@@ -3,11 +3,11 @@
  * name server would tell it is an input, so that the search can choose it.
  */
 
-import type { Failure, Listing, Poll } from "../../src/discovery/discovery.ts";
-import type { Status, StatusQuestion } from "../../src/discovery/messages.ts";
-import { findShortage } from "../../src/discovery/shortage.ts";
 import { hasWaited, MajorityWatch } from "../../src/lost-majority/majority-watch.ts";
 import { SurvivorPoll } from "../../src/lost-majority/survivor-poll.ts";
+import type { Failure, Listing, Poll } from "../../src/peer-discovery/discovery.ts";
+import type { Status, StatusQuestion } from "../../src/peer-discovery/messages.ts";
+import { findShortage } from "../../src/peer-discovery/shortage.ts";
 import { nowMs, StateTable } from "./state-table.ts";
 
 export const graceMs = 35_000;
