@@ -81,6 +81,19 @@ const leaseRules: Rules<LeaseOptions> = {
 };
 const leaseInfoRules = { withKeys: rule.flag, ...callRules };
 
+/** How `join()` ties its member to the life cycle of its client. */
+export type ClientHooks = {
+  /**
+   * Called first by each `close`, with that call's argument. If it throws, nothing is closed. The call then waits for the client's work,
+   * and finally for the returned function.
+   */
+  beforeClose(argument: unknown): (client: Client) => Promise<void>;
+  /** Called after each `destroy`, also after the one that ends a `close`. It is not called when the process exits. */
+  onDestroy(): void;
+  /** Called when `schedule` has declared a schedule. */
+  onSchedule(name: string): void;
+};
+
 /** A client of one cluster, created by `connect`. Its methods throw only ClientError. */
 export class Client implements AsyncDisposable {
   private readonly caller: Caller;
@@ -89,6 +102,7 @@ export class Client implements AsyncDisposable {
   private readonly deps: QueueDeps;
   private readonly coordinator: Coordinator;
   private readonly lockNames = new LockNames();
+  private readonly hooks: ClientHooks | undefined;
   /** Cluster membership. */
   readonly cluster: Cluster;
   /** Status, backup, defragmentation and alarms. */
@@ -98,7 +112,7 @@ export class Client implements AsyncDisposable {
   /** Reads and steers the schedules of all replicas, and stores schedules that are created at run time. */
   readonly schedules: Schedules;
 
-  constructor(settings: ClientSettings) {
+  constructor(settings: ClientSettings, hooks?: ClientHooks) {
     const caller = new Caller(settings);
     this.caller = caller;
     this.coordinator = new Coordinator(caller, settings.coordination);
@@ -121,8 +135,25 @@ export class Client implements AsyncDisposable {
     abortAtExit(caller.lifetime, () => {
       // The calls end first, so that an abort listener cannot release anything.
       caller.close();
-      Client.prototype.destroy.call(this);
+      Client.abort(this);
     });
+    this.hooks = hooks;
+    if (hooks === undefined) return;
+    // Programs pass these methods of a joined cluster as callbacks, as in `process.on("SIGTERM", cluster.close)`.
+    this.close = this.close.bind(this);
+    this.destroy = this.destroy.bind(this);
+    this.schedule = this.schedule.bind(this);
+  }
+
+  /** Like {@link destroy}, but calls no hook. @internal */
+  static abort(client: Client, cause?: Error): void {
+    const reason =
+      cause === undefined ? closedError() : new ClientError("lease-lost", cause.message, { cause });
+    client.watches.close();
+    client.coordinator.watches.close();
+    client.leases.close(reason);
+    client.coordinator.leases.close(reason);
+    client.caller.close();
   }
 
   /** Has a client give up its queue keys with fencing tokens below `floor`. @internal */
@@ -341,7 +372,9 @@ export class Client implements AsyncDisposable {
    * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
    */
   schedule(name: string, when: ScheduleTime, job: Job, options: ScheduleOptions = {}): Schedule {
-    return new Schedule(this.coordinator, name, when, job, options);
+    const schedule = new Schedule(this.coordinator, name, when, job, options);
+    this.hooks?.onSchedule(schedule.name);
+    return schedule;
   }
 
   /**
@@ -472,9 +505,12 @@ export class Client implements AsyncDisposable {
    * nothing more; {@link destroy} ends the wait.
    */
   async close(): Promise<void> {
+    // oxlint-disable-next-line prefer-rest-params -- only the signature of a joined cluster has the argument
+    const afterClose = this.hooks?.beforeClose(arguments[0]);
     const stopping = this.coordinator.stop(this.deps.leasePool);
-    if (stopping === null) return this.destroy();
-    await this.coordinator.shutdown.work.waitUnlessAwaited(stopping.then(() => this.destroy()));
+    if (stopping === null) this.destroy();
+    else await this.coordinator.shutdown.work.waitUnlessAwaited(stopping.then(() => this.destroy()));
+    if (afterClose !== undefined) await afterClose(this);
   }
 
   /**
@@ -482,13 +518,8 @@ export class Client implements AsyncDisposable {
    * everything that the client holds counts as lost instead of closed.
    */
   destroy(cause?: Error): void {
-    const reason =
-      cause === undefined ? closedError() : new ClientError("lease-lost", cause.message, { cause });
-    this.watches.close();
-    this.coordinator.watches.close();
-    this.leases.close(reason);
-    this.coordinator.leases.close(reason);
-    this.caller.close();
+    Client.abort(this, cause);
+    this.hooks?.onDestroy();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -5,7 +5,7 @@
 import type { MemberReleases, Observer } from "@quorate/coordination/coordinator";
 import { type Channel, ChannelConnection } from "@quorate/etcd-client/channel";
 import type { Settings } from "@quorate/etcd-client/settings";
-import { Client } from "./client.ts";
+import { Client, type ClientHooks } from "./client.ts";
 import { type ClientOptions, resolveClientSettings } from "./client-options.ts";
 
 /** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
@@ -13,7 +13,10 @@ export function createEmbeddedClient(
   channel: Channel,
   options: Omit<ClientOptions, "endpoints">,
   describeOutage: () => string,
-  inner: Pick<Settings, "sparesIterators" | "nextLeaseId"> = {},
+  {
+    hooks,
+    ...inner
+  }: Pick<Settings, "sparesIterators" | "nextLeaseId"> & { readonly hooks?: ClientHooks } = {},
 ): Client {
   const settings = resolveClientSettings(
     { ...options, endpoints: ["http://embedded"] },
@@ -28,7 +31,7 @@ export function createEmbeddedClient(
         },
       }),
   );
-  return new Client(Object.assign(settings, inner, { isEmbedded: true }));
+  return new Client(Object.assign(settings, inner, { isEmbedded: true }), hooks);
 }
 
 /** Creates a client that makes the calls of an embedded one on the connections of `dial`, for simulation. Throws ClientError `invalid`. */
@@ -40,6 +43,11 @@ export function createClientAsEmbedded(
     throw new RangeError("this client needs the option dial");
   });
   return new Client(Object.assign(settings, { nextLeaseId, isEmbedded: true }));
+}
+
+/** Closes a client whose member has failed. All that it holds counts as lost, and no hook is called. */
+export function abortClient(client: Client, cause: Error): void {
+  Client.abort(client, cause);
 }
 
 /** Reports the client's background work. */
@@ -94,3 +102,4 @@ export function applyHoldNotice(
 
 export { isFailure } from "@quorate/coordination/schedule-rules";
 export type { LeaseKind } from "@quorate/etcd-client/settings";
+export type { ClientHooks };

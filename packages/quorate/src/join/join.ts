@@ -2,28 +2,20 @@
  * Embeds a member in a worker thread, where a busy application cannot delay its heartbeats, and connects a client to it.
  */
 
-import { randomInt } from "node:crypto";
-import { writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { resolve as resolvePath } from "node:path";
-import type { Client, Schedule, ScheduleRun } from "@quorate/client";
+import type { Client, ScheduleRun } from "@quorate/client";
 import { setDeadline } from "@quorate/foundation";
-import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { type Needs, platformProblem } from "@quorate/foundation/platform-problems";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
-import { decideFate } from "./directory/data-fate.ts";
-import { deleteDataSync } from "./directory/deletion.ts";
-import { atExit } from "./directory/process-exit.ts";
-import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./directory/temporary-directory.ts";
-import { ProcessLeases, tagsMax } from "./holds/process-leases.ts";
-import { ProcessRecord } from "./holds/process-record.ts";
+import { uselessDataCodes } from "./directory/temporary-directory.ts";
 import type { JoinOptions } from "./join-options.ts";
 import { type JoinPlan, planJoin } from "./join-plan.ts";
-import { MemberHandle } from "./member-handle.ts";
+import type { MemberHandle } from "./member-handle.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
 import type { Ready } from "./protocol/messages.ts";
-import { findThreadFile } from "./thread-file.ts";
+import { Replica } from "./replica.ts";
 
 export type { JoinOptions } from "./join-options.ts";
 export type { ClusterStatus, ReplicaStatus } from "./protocol/cluster-status.ts";
@@ -73,133 +65,40 @@ function checkPlatform(needs: Needs): void {
 }
 
 async function start(plan: JoinPlan): Promise<JoinedCluster> {
-  const { server: settings, storage, reports } = plan;
+  const { reports } = plan;
   if (plan.start.signal?.aborted) throw abortedError(plan.start.signal);
-  const threadFile = findThreadFile();
-  const isClientOnly = storage.kind === "none";
-  const isTemporary = storage.kind !== "disk";
-  const randomDir = storage.kind === "random" ? makeRandomDirectory() : null;
-  const dataDir = settings.dataDir ?? randomDir ?? "";
-  const member = new MemberHandle(
-    threadFile,
-    { settings: { ...settings, dataDir }, storage, awaitsInit: plan.awaitsInit, prefix: plan.client.prefix },
-    reports.log,
-  );
-  const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
-  const leases = new ProcessLeases(randomInt(tagsMax));
-  const record = new ProcessRecord(leases.tag);
-  const cancelExit = atExit({
-    begin() {
-      if (!leases.hasUsed()) record.remove();
-      if (handsOver) member.exit();
-    },
-    finish(timeoutMs) {
-      const hasFinished = !handsOver || member.blockUntilEnded(timeoutMs);
-      if (randomDir === null) return;
-      const fate = decideFate({
-        kind: "random",
-        isUnarchived: !hasFinished && settings.archive !== undefined,
-      });
-      if (fate.action !== "keep-unsaved") return deleteDataSync(fate, randomDir);
-      // A process warning would not be printed any more.
-      const text = keepUnsaved(randomDir, "this replica exits, and its last writes may not be archived");
-      writeSync(2, `quorate: ${text}\n`);
-    },
-  });
-  const cleanUp = (): void => {
-    cancelExit();
-    // After a failed upload, the stop has already renamed the directory.
-    if (randomDir !== null) deleteDataSync(decideFate({ kind: "random", isUnarchived: false }), randomDir);
-  };
-  const stopMember = async (): Promise<void> => {
-    await member.stop();
-    const { unsaved } = member;
-    member.unsaved = null;
-    if (unsaved !== null) member.handoverFailure = keepUnsaved(unsaved.dataDir, unsaved.message);
-    cleanUp();
-  };
-  let client: Client;
+  const replica = new Replica(plan);
+  const { member } = replica;
+  let connected: Connected;
   let ready: Ready;
   try {
     // The client's code loads while the member starts.
-    [client, ready] = await Promise.all([createClient(member, plan, leases), untilReady(member, plan.start)]);
-    await client.ready();
+    [connected, ready] = await Promise.all([createClient(replica, plan), untilReady(member, plan.start)]);
+    await connected.client.ready();
   } catch (error) {
-    await member.giveUp();
-    cleanUp();
+    await replica.giveUp();
     throw error;
   }
   const { urls, shareDir } = ready;
-  if (shareDir !== null) await record.open(shareDir);
-  const destroy = client.destroy.bind(client);
-  const close = client.close.bind(client);
-  const schedule = client.schedule.bind(client);
+  if (shareDir !== null) await replica.record.open(shareDir);
   void member.failed.then(async (error) => {
-    destroy(error);
-    await stopMember();
+    connected.abort(error);
+    await replica.stop();
     systemClock.afterTask(() => (reports.onError ?? rethrow)(error));
   });
-  let isLeaving: boolean | undefined;
-  let isDestroyed = false;
   member.onStatus = () => reports.onStatus?.(member.status);
-  return Object.assign(client, {
-    urls,
-    status: () => member.status,
-    schedule(...args: Parameters<Client["schedule"]>): Schedule {
-      const created = schedule(...args);
-      member.noteSchedule({ schedule: created.name, status: "created", latenessMs: null });
-      return created;
-    },
-    async close(closeOptions: { readonly leave?: boolean } = {}): Promise<void> {
-      // `close` may be registered with `process.on`, which passes the signal's name.
-      const given = typeof closeOptions === "object" && closeOptions !== null ? closeOptions : {};
-      const { leave = false } = given;
-      warnOfUnknownOptions<typeof closeOptions>("close", given, { leave: true });
-      if ((closeOptions as unknown) === true)
-        process.emitWarning("close ignores the argument true; to leave for good, pass { leave: true }", {
-          code: "QUORATE_ARGUMENT",
-        });
-      if (typeof leave !== "boolean")
-        throw new JoinError(
-          "bad-configuration",
-          "close takes { leave: true } or { leave: false }; nothing is closed",
-        );
-      isLeaving ??= leave;
-      member.depart(leave);
-      const wasDestroyed = isDestroyed;
-      await close();
-      // A job is awaiting this call. The client closes when that job has ended, and then stops the member.
-      if (!isDestroyed) return;
-      const { hasRunningWork } = await import("@quorate/client/embedded");
-      // What the client could not release is left to the directory's next owner. The holds of running work expire.
-      if (!wasDestroyed && leases.hasUsed() && !hasRunningWork(client)) record.markEnded();
-      await stopMember();
-      const { handoverFailure } = member;
-      member.handoverFailure = null;
-      // A member that returns with its data has only logged a warning.
-      if (handoverFailure !== null && (isTemporary || leave))
-        throw new JoinError("handover", handoverFailure);
-      if (leave && !isLeaving && !isTemporary)
-        throw new JoinError(
-          "handover",
-          "an earlier close() has stopped the replica, which is still a member; join again with the same dataDir, and then leave",
-        );
-    },
-    destroy(cause?: Error): void {
-      isDestroyed = true;
-      destroy(cause);
-      record.remove();
-      void stopMember();
-    },
-  });
+  return Object.assign(connected.client, { urls, status: () => member.status });
 }
 
+/** The client of a replica, and the function that closes it when the member has failed. */
+type Connected = { readonly client: Client; abort(cause: Error): void };
+
 async function createClient(
-  member: MemberHandle,
+  replica: Replica,
   { client: { options, mayCompact }, reports }: JoinPlan,
-  leases: ProcessLeases,
-): Promise<Client> {
-  const { applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
+): Promise<Connected> {
+  const { member, leases } = replica;
+  const { abortClient, applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
     "@quorate/client/embedded"
   );
   const { checkFunction } = await import("@quorate/etcd-client/arguments");
@@ -228,7 +127,7 @@ async function createClient(
     member.channel,
     { ...options, coordination: { ...coordination, onRun } },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
-    { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind) },
+    { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind), hooks: replica.hooks },
   );
   observe(client, {
     replacesWarnings: reports.log !== undefined,
@@ -246,7 +145,7 @@ async function createClient(
       member.noteSchedule({ schedule, status: isFailing ? "failing" : "working", latenessMs: null }),
   });
   member.onHolds = (notice) => applyHoldNotice(client, notice);
-  return client;
+  return { client, abort: (cause) => abortClient(client, cause) };
 }
 
 async function untilReady(
