@@ -510,7 +510,7 @@ suite("on a real event loop", () => {
     assert.equal((await decision).isAllowed, true);
   });
 
-  test("a request whose permit a stall has stranded fails, and is not denied", async (context) => {
+  test("a request whose credit a stall has stranded fails, and is not denied", async (context) => {
     const clock = new TestClock();
     const [client, observer] = [
       await clientFor(context, { endpoints: cluster.endpoints, clock }),

@@ -589,7 +589,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await sees("Counters", /visits\s+42/);
       await one.counter("visits").add(1);
       await sees("Counters", /visits\s+43/);
-      await sees("Rate limits", /api\s+24 h from .*\s+6 permits requested for 1 key/);
+      await sees("Rate limits", /api\s+24 h from .*\s+6 credits requested for 1 key/);
       await browser.press(/^1 entry$/);
       await browser.sees(/beta/, ".entries");
     });

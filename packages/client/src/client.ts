@@ -8,7 +8,7 @@ import type { Job } from "@quorate/coordination/local-run";
 import { LockNames } from "@quorate/coordination/lock-names";
 import type { MultiPermit } from "@quorate/coordination/multi-permit";
 import { Mutex, type MutexOptions } from "@quorate/coordination/mutex";
-import { listOwners, type MutexOwner } from "@quorate/coordination/owned-locks";
+import { listOwners, type MutexOwner } from "@quorate/coordination/owner-lock-keys";
 import type { Permit } from "@quorate/coordination/permit";
 import { RateLimiter, type RateLimitOptions } from "@quorate/coordination/rate-limiter";
 import { Schedule } from "@quorate/coordination/schedule";

@@ -15,9 +15,9 @@ export type {
   OwnedLock,
   OwnerOptions,
 } from "@quorate/coordination/mutex";
-export type { MutexOwner } from "@quorate/coordination/owned-locks";
+export type { MutexOwner } from "@quorate/coordination/owner-lock-keys";
 export type { AcquireOptions, Permit } from "@quorate/coordination/permit";
-export type { RateLimitResult } from "@quorate/coordination/permit-bucket";
+export type { RateLimitResult } from "@quorate/coordination/rate-limit-bucket";
 export type { RateLimiter, RateLimitOptions } from "@quorate/coordination/rate-limiter";
 export type { Schedule } from "@quorate/coordination/schedule";
 export type { RescheduleOptions, ScheduleControl } from "@quorate/coordination/schedule-control";

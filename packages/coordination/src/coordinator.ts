@@ -72,7 +72,7 @@ export class Coordinator {
   runsMax = 1_000;
   /** A mirror with fewer keys scans them at each probe, which costs less than a second message or the wait for a shared probe. */
   largeCopyKeysMin = 1_000;
-  /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
+  /** When this client frees the brief locks that it has written for their owners, by lease; see `owner-lock-keys.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
   private originAtMs: number | null = null;
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
@@ -163,7 +163,7 @@ export class Coordinator {
     return this.shared.get(id) as Primitive;
   }
 
-  /** A primitive that a caller still has must stay the only one: two would each reserve numbers or permits. */
+  /** A primitive that a caller still has must stay the only one: two would each reserve numbers or credits. */
   private weakenShared(): void {
     for (const [id, weak] of this.weaklyShared) if (weak.deref() === undefined) this.weaklyShared.delete(id);
     for (const [id, primitive] of this.shared) this.weaklyShared.set(id, new WeakRef(primitive));

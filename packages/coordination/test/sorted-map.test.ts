@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SortedMap } from "../src/sorted-map.ts";
+import { SortedMap } from "../src/map/sorted-map.ts";
 
 const byBytes = (one: string, other: string): number => Buffer.compare(Buffer.from(one), Buffer.from(other));
 const scattered = (step: number): string =>

@@ -32,7 +32,7 @@ test("holder() names the oldest candidate, and no holder that has been replaced"
     }
   }));
 
-test("peek() uses no permit, and counts this replica's batch as unused while it is on its way", () =>
+test("peek() uses no credit, and counts this replica's batch as unused while it is on its way", () =>
   withClients(async ({ start, sleep }) => {
     const replica = start("a");
     const options = { limit: 100, windowMs: 60_000 };
@@ -54,7 +54,7 @@ test("peek() uses no permit, and counts this replica's batch as unused while it 
     assert.deepEqual(await remaining(), [91, 84]);
   }));
 
-test("peek() counts the permits that this replica used before its clock left the window and returned", () =>
+test("peek() counts the credits that this replica used before its clock left the window and returned", () =>
   withClients(async ({ start, sleep }) => {
     const replica = start("a");
     const limiter = replica.client.rateLimit("api", { limit: 10, windowMs: 60_000 });

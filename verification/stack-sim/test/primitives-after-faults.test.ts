@@ -121,7 +121,7 @@ test("an update runs its function again if the entry is deleted meanwhile", () =
     assert.equal(await map.update("key", add), 1);
   }));
 
-/** The number of permits that a limiter allows, one after the other, until it rejects one. */
+/** The number of credits that a limiter allows, one after the other, until it rejects one. */
 async function useUp(limiter: RateLimiter): Promise<number> {
   let allowed = 0;
   while ((await limiter.consume()).isAllowed) allowed++;
@@ -130,7 +130,7 @@ async function useUp(limiter: RateLimiter): Promise<number> {
 
 const perMinute = { limit: 100, windowMs: 60_000 };
 
-test("a rate limit uses no permits that the store has not counted, after a request with an unknown outcome", () =>
+test("a rate limit uses no credits that the store has not counted, after a request with an unknown outcome", () =>
   withClients(async ({ start, sleep }) => {
     const replica = start("a");
     const limiter = replica.client.rateLimit("api", perMinute);
@@ -145,7 +145,7 @@ test("a rate limit uses no permits that the store has not counted, after a reque
     assert.ok((await useUp(start("b").client.rateLimit("api", perMinute))) <= 90);
   }));
 
-test("a replica that closes returns none of the permits that it has used", () =>
+test("a replica that closes returns none of the credits that it has used", () =>
   withClients(async ({ start }) => {
     const { client } = start("a");
     const limiter = client.rateLimit("api", perMinute);
@@ -169,7 +169,7 @@ test("a window stays used up for a replica whose clock is 30 s behind, whatever 
     }
   }));
 
-test("permits that arrive after their window do not add to the limit of the next", () =>
+test("credits that arrive after their window do not add to the limit of the next", () =>
   withClients(async ({ start, sleepUntil }) => {
     const replica = start("a");
     const limiter = replica.client.rateLimit("api", perMinute);

@@ -8,7 +8,7 @@ import { withClients } from "./scripted-clients.ts";
 const perMinute = { limit: 100, windowMs: 60_000 };
 const exact = { ...perMinute, batchSize: 1 };
 
-/** The number of permits that limiters allow in turn, until all of them reject. */
+/** The number of credits that limiters allow in turn, until all of them reject. */
 async function useUp(...limiters: RateLimiter[]): Promise<number> {
   let allowed = 0;
   for (let before = -1; allowed > before;) {
@@ -22,7 +22,7 @@ async function revisionOf(client: Client): Promise<number> {
   return (await client.range({ prefix: "/" })).revision;
 }
 
-test("rate limit: a request is rejected only after the permits taken for it are back", () =>
+test("rate limit: a request is rejected only after the credits taken for it are back", () =>
   withClients(async ({ start }) => {
     const [one, other] = [
       start("a").client.rateLimit("api", exact),
@@ -34,7 +34,7 @@ test("rate limit: a request is rejected only after the permits taken for it are 
     assert.equal(await useUp(one), 9);
   }));
 
-test("rate limit: the permits of a request that timed out go back", () =>
+test("rate limit: the credits of a request that timed out go back", () =>
   withClients(async ({ start, sleep }) => {
     const replica = start("a");
     const limiter = replica.client.rateLimit("api", exact);

@@ -124,7 +124,7 @@ test("large map: a reconnect loads no entries again, and listeners get each chan
     assert.ok(entriesRead <= 3, `${entriesRead} entries were read`);
   }));
 
-test("rate limit: a permit that is used and refunded after a restore returns to all replicas", () =>
+test("rate limit: a credit that is used and refunded after a restore returns to all replicas", () =>
   withClients(async (scene) => {
     const options = { limit: 10, windowMs: 3_600_000, batchSize: 1 };
     const limiter = scene.start("a").client.rateLimit("api", options);

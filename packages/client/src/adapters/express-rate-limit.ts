@@ -2,7 +2,7 @@
  * A store for express-rate-limit on the client's `rateLimit`.
  *
  * The middleware wants a count of hits, and compares it with the limit itself. An allowed request reports the number of its
- * permit, and a rejected one a number above the limit.
+ * credit, and a rejected one a number above the limit.
  */
 
 import { createHash } from "node:crypto";
@@ -49,7 +49,7 @@ export class QuorateStore {
   private isInitialized = false;
   private hasLimitFunction = false;
   private skipsFailed = false;
-  /** Hits without a permit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
+  /** Hits without a credit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
   private rejected = new Map<string, number>();
   private resetAtMs = 0;
 
@@ -95,7 +95,7 @@ export class QuorateStore {
     const shared = await limiter.consume(id);
     const { resetAtMs } = shared;
     const resetTime = new Date(resetAtMs);
-    // While replicas use different windows, a result describes the one with the fewest permits left.
+    // While replicas use different windows, a result describes the one with the fewest credits left.
     if (resetAtMs > this.resetAtMs) this.rejected = new Map();
     this.resetAtMs = Math.max(this.resetAtMs, resetAtMs);
     const { limit } = this.hasLimitFunction ? shared : limiter;
@@ -135,7 +135,7 @@ export class QuorateStore {
     // The middleware also accepts fractions, Infinity and numeric strings.
     const limit = Math.min(Math.floor(Number(isFunction ? limitMax : given)), Number.MAX_SAFE_INTEGER);
     if (limit <= 0) return null;
-    // A batch that suits the highest limit would take all permits of a key with a low one.
+    // A batch that suits the highest limit would take all credits of a key with a low one.
     const { batchSize = isFunction ? 1 : undefined } = this.options;
     return this.client.rateLimit(name, {
       limit,

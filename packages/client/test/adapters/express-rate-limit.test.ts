@@ -171,7 +171,7 @@ test("skipSuccessfulRequests counts only failures", async (context) => {
   assert.equal(await passing(replicas, 1), 0);
 });
 
-test("skipFailedRequests gives no permit for a rejected request", async (context) => {
+test("skipFailedRequests gives no credit for a rejected request", async (context) => {
   const replicas = await startReplicas(context, { limit: 5, skipFailedRequests: true });
   assert.equal(await passing(replicas, 3, "ann", 404), 9);
   assert.equal(await passing(replicas, 6), 5);
@@ -233,7 +233,7 @@ test("a wrong configuration is reported with its remedy", async (context) => {
 });
 
 for (const limit of [1, () => 1])
-  test(`skipped requests do not use up the permits of other replicas, with a ${typeof limit} as the limit`, async (context) => {
+  test(`skipped requests do not use up the credits of other replicas, with a ${typeof limit} as the limit`, async (context) => {
     const server = await startTestServer(context);
     const replicas = await Promise.all(
       [1, 2, 3].map(async () =>
@@ -255,7 +255,7 @@ for (const limit of [1, () => 1])
     assert.equal(await passing(replicas, 3), 0);
   });
 
-test("a rejection that is taken back late refunds no permit", async (context) => {
+test("a rejection that is taken back late refunds no credit", async (context) => {
   const server = await startTestServer(context);
   const [store, other] = [
     new QuorateStore(await server.connect(), { name: "api" }),

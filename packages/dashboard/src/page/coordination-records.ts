@@ -83,7 +83,7 @@ export type RateWindow = {
   readonly startMs: number;
   readonly lengthMs: number;
   readonly keys: number;
-  readonly permits: number;
+  readonly credits: number;
 };
 
 /** The name that the program gave to the primitive. */
@@ -162,16 +162,16 @@ export function valueLine(key: KeyJson | undefined): string {
 export function newestWindowOf({ keys, count }: Group): RateWindow | null {
   const counters = keys.flatMap((key) => {
     const counter = readCounterKey(key.rest);
-    return counter === null ? [] : [{ ...counter, permits: Number(valueText(key)) || 0 }];
+    return counter === null ? [] : [{ ...counter, credits: Number(valueText(key)) || 0 }];
   });
   const [newest] = counters.toSorted((one, other) => other.startMs - one.startMs);
   if (newest === undefined || count > keys.length) return null;
   const inWindow = counters.filter(
     ({ startMs, lengthMs }) => startMs === newest.startMs && lengthMs === newest.lengthMs,
   );
-  // A limited key has one counter for each replica that takes permits.
+  // A limited key has one counter for each replica that takes credits.
   const names = new Set(inWindow.map(({ key }) => key));
-  return { ...newest, keys: names.size, permits: inWindow.reduce((sum, one) => sum + one.permits, 0) };
+  return { ...newest, keys: names.size, credits: inWindow.reduce((sum, one) => sum + one.credits, 0) };
 }
 
 function entryOf(key: KeyJson): QueueEntry {

@@ -430,10 +430,10 @@ function claimList(claims: readonly Claim[], count: number): Child {
 function rateLimitCells(group: Group): readonly Child[] {
   const newest = newestWindowOf(group);
   if (newest === null) return ["", `${countText(group.count, "counter", "counters")} in recent windows`];
-  const { startMs, lengthMs, keys, permits } = newest;
+  const { startMs, lengthMs, keys, credits } = newest;
   return [
     `${spanText(lengthMs)} from ${timeText(startMs)}`,
-    `${countText(permits, "permit", "permits")} requested for ${countText(keys, "key", "keys")}`,
+    `${countText(credits, "credit", "credits")} requested for ${countText(keys, "key", "keys")}`,
   ];
 }
 

@@ -21,7 +21,7 @@ class Usage {
   /** Refunds, and rejections of a costly request that went to the store. Each may add a return and a take. */
   returns = 0;
   resets = 0;
-  /** Whether permits may be stranded beyond the slack: by a failed call, or by a request that outlasted the window. */
+  /** Whether credits may be stranded beyond the slack: by a failed call, or by a request that outlasted the window. */
   hasStranded = false;
 }
 
@@ -101,7 +101,7 @@ export class RateLimitUsers implements PrimitiveUsers {
         // Each replica may keep a batch, and has a part of a rejected request until it is returned.
         const keptMax = takers.size * (batchSize - 1 + Math.max(1, ...rejected.map(({ cost }) => cost)) - 1);
         if (usedBy(endMs) + keptMax + remaining < limit)
-          round.fail("XP41", `${id} showed ${remaining} permits when ${usedBy(endMs)} of ${limit} were used`);
+          round.fail("XP41", `${id} showed ${remaining} credits when ${usedBy(endMs)} of ${limit} were used`);
       }
       // The request that reaches the limit may get only a part of its cost, which is hidden until it is returned.
       const slack = (takers.size - 1) * (batchSize - 1) + Math.max(...rejected.map(({ cost }) => cost)) - 1;
@@ -111,7 +111,7 @@ export class RateLimitUsers implements PrimitiveUsers {
         if (used + slack + cost <= limit)
           round.fail(
             "XP14",
-            `${id} rejected ${cost} permits when ${used} of ${limit} were used; the slack is ${slack}`,
+            `${id} rejected ${cost} credits when ${used} of ${limit} were used; the slack is ${slack}`,
           );
       }
       // A taker's batches double up to `batchSize`, and shrink again to an eighth of what is left.
@@ -133,7 +133,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     return this.usages.getOrInsertComputed(id, () => new Usage());
   }
 
-  /** `peek()` must not show permits that were used before the call. {@link checkHealed} checks that it hides none beyond the slack. */
+  /** `peek()` must not show credits that were used before the call. {@link checkHealed} checks that it hides none beyond the slack. */
   private async peek(replica: Replica, limiter: RateLimiter, key: string): Promise<void> {
     const { round } = this;
     const { limit } = this.options;
@@ -151,7 +151,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     if (key !== "b" && replica.wallMs() < resetAtMs && remaining > limit - used + usage.refunded - refunded)
       round.failUnlessRolledBack(
         "XP41",
-        `${subject} shows ${remaining} permits after ${used} of ${limit} were used`,
+        `${subject} shows ${remaining} credits after ${used} of ${limit} were used`,
       );
   }
 
@@ -193,7 +193,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     usage.allowed.push({ startMs, cost });
     usage.used += cost;
     if (usage.used > limit * (1 + usage.resets))
-      round.failUnlessRolledBack("XP13", `${subject} has used ${usage.used} permits of ${limit}`);
+      round.failUnlessRolledBack("XP13", `${subject} has used ${usage.used} credits of ${limit}`);
     if (usage === current && round.random.chance(50_000)) {
       limiter.refund(key, cost);
       usage.used -= cost;
@@ -220,14 +220,14 @@ export class RateLimitUsers implements PrimitiveUsers {
       );
   }
 
-  /** A replica that knows that a window is used up asks the store, which takes time, only after a return of permits. */
+  /** A replica that knows that a window is used up asks the store, which takes time, only after a return of credits. */
   private async checkFromMemory(replica: Replica, limiter: RateLimiter, key: string): Promise<void> {
     const { round } = this;
     const startMs = round.nowMs;
     await this.consume(replica, limiter, key, 1, false);
     const rereads = (this.rereads.get(replica) ?? 0) + Number(round.nowMs > startMs);
     this.rereads.set(replica, rereads);
-    if (rereads > [...this.rereads.keys()].reduce((sum, one) => sum + one.connections.permitReturns, 0))
+    if (rereads > [...this.rereads.keys()].reduce((sum, one) => sum + one.connections.creditReturns, 0))
       round.fail("XP15", `${replica.name} asked the store about a window that is used up`);
   }
 }

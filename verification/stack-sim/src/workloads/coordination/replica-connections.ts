@@ -21,10 +21,10 @@ export class ReplicaConnections {
   /** The calls and connection attempts that are in progress, and those that have failed. */
   pending = 0;
   failures = 0;
-  /** The number of failed attempts to write a rate limit's keys. Each may have stranded permits. */
+  /** The number of failed attempts to write a rate limit's keys. Each may have stranded credits. */
   failedRefills = 0;
-  /** The number of attempts to return a rate limit's permits. Each may make the other replicas read a key again. */
-  permitReturns = 0;
+  /** The number of attempts to return a rate limit's credits. Each may make the other replicas read a key again. */
+  creditReturns = 0;
   /** Holds back the next lease that is granted, so that it may expire before its first use. */
   nextGrantDelayMs = 0;
   private readonly connections = new Set<Connection>();
@@ -93,7 +93,7 @@ export class ReplicaConnections {
     return {
       ready: (limits) => this.count(connection.ready(limits)),
       unary: async (method, message, ...rest) => {
-        if (message.includes("/api/returned")) this.permitReturns++;
+        if (message.includes("/api/returned")) this.creditReturns++;
         const noteResponse = this.leases.request(method, message);
         const response = await this.count(connection.unary(method, message, ...rest)).catch(
           (error: unknown) => {

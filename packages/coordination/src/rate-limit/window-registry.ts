@@ -8,7 +8,7 @@
 
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { op } from "@quorate/etcd-client/operation";
-import { fieldsOf } from "./key-layout.ts";
+import { fieldsOf } from "../key-layout.ts";
 
 /** What a limiter registers, in format 1. A value of another format is passed over. */
 export type WindowSetting = { readonly windowMs: number; readonly limit: number };

@@ -1,16 +1,16 @@
-/** A rate limit, which charges each request to its own pool of permits, and to one for each other window that replicas use. */
+/** A rate limit, which charges each request to its own pool of credits, and to one for each other window that replicas use. */
 
 import { createHash } from "node:crypto";
 import { checkInteger, checkOptions, type Rules } from "@quorate/etcd-client/arguments";
 import { ClientError, closedError } from "@quorate/etcd-client/error";
-import type { Coordinator } from "./coordinator.ts";
-import type { RateLimitResult } from "./permit-bucket.ts";
-import { PermitPool, type PoolSettings } from "./permit-pool.ts";
+import type { Coordinator } from "../coordinator.ts";
+import type { RateLimitResult } from "./bucket.ts";
+import { CreditPool, type PoolSettings } from "./credit-pool.ts";
 import { WindowRegistry } from "./window-registry.ts";
 
 /** Options of `rateLimit`. */
 export type RateLimitOptions = {
-  /** How many permits each key gets per window, for all replicas together. A request costs one permit unless you pass a `cost`. */
+  /** How many credits each key gets per window, for all replicas together. A request costs one credit unless you pass a `cost`. */
   readonly limit: number;
   /**
    * The length of a window, from 100 ms to 366 days. Windows are fixed: with 60,000, one begins at each full minute, by each
@@ -18,8 +18,8 @@ export type RateLimitOptions = {
    */
   readonly windowMs: number;
   /**
-   * How many permits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
-   * while each other replica still has up to `batchSize` − 1 unused permits. A `batchSize` of 1 makes the limit exact, but needs a write
+   * How many credits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
+   * while each other replica still has up to `batchSize` − 1 unused credits. A `batchSize` of 1 makes the limit exact, but needs a write
    * for each allowed request and each refund. Default: a tenth of `limit`, rounded up.
    */
   readonly batchSize?: number;
@@ -43,23 +43,23 @@ const optionNames: Rules<RateLimitOptions> = {
 /** Longer keys are stored as their hash. */
 const keyLengthMax = 200;
 const windowMsMax = 366 * 86_400_000;
-const noPools: readonly PermitPool[] = [];
+const noPools: readonly CreditPool[] = [];
 
 /** A limit that all replicas share. It never allows more than `limit` in a window. */
 export class RateLimiter {
   /** The rate limit's name. */
   readonly name: string;
-  /** The number of permits per key and window. */
+  /** The number of credits per key and window. */
   readonly limit: number;
   /** The length of a window. */
   readonly windowMs: number;
   /** @internal */
-  readonly pool: PermitPool;
+  readonly pool: CreditPool;
   private readonly coordinator: Coordinator;
   private readonly settings: PoolSettings;
   private readonly registry: WindowRegistry;
   /** The pools for other replicas' settings, by the length of their windows. */
-  private readonly followers = new Map<number, PermitPool>();
+  private readonly followers = new Map<number, CreditPool>();
 
   /** Use `client.rateLimit`. */
   constructor(coordinator: Coordinator, name: string, options: RateLimitOptions) {
@@ -77,11 +77,11 @@ export class RateLimiter {
     const localLengths = coordinator.share(`${prefix}lengths`, () => new Set<number>()).add(windowMs);
     this.settings = { prefix, subject, limit, windowMs, batchSize, keysMax, timeoutMs };
     this.registry = new WindowRegistry(prefix, this.settings, localLengths);
-    this.pool = new PermitPool(coordinator, this.settings, this.registry);
+    this.pool = new CreditPool(coordinator, this.settings, this.registry);
   }
 
   /**
-   * Requests `cost` permits for a key, such as a user or an address. A rejected request uses no permits.
+   * Requests `cost` credits for a key, such as a user or an address. A rejected request uses no credits.
    * @throws {ClientError} `no-quorum` if the decision needs the cluster and no majority is reachable, `invalid` if `cost` exceeds
    * the limit, or `busy` or `closed`.
    */
@@ -95,7 +95,7 @@ export class RateLimiter {
       );
     if (this.coordinator.caller.lifetime.aborted) throw closedError();
     const stored = storedKey(key);
-    // Otherwise each rejected request would take a permit here, and return it.
+    // Otherwise each rejected request would take a credit here, and return it.
     for (const other of this.pool.isWatching ? this.otherPools() : noPools) {
       const rejection = other.knownRejection(stored, cost);
       if (rejection !== null) return rejection;
@@ -108,10 +108,10 @@ export class RateLimiter {
   }
 
   /**
-   * Reports whether this replica would allow a request for one permit, without using a permit or writing anything. It reads the
-   * store, unless this replica knows that the key is used up. `remaining` is this replica's unused permits plus those that no replica
+   * Reports whether this replica would allow a request for one credit, without using a credit or writing anything. It reads the
+   * store, unless this replica knows that the key is used up. `remaining` is this replica's unused credits plus those that no replica
    * has taken. The store does not show how much of its batch another replica has used, so all of that batch counts as used. `peek`
-   * reserves nothing: concurrent callers can all see the same last permit.
+   * reserves nothing: concurrent callers can all see the same last credit.
    * @throws {ClientError} `no-quorum`, `invalid` or `closed`.
    */
   async peek(key = ""): Promise<RateLimitResult> {
@@ -122,7 +122,7 @@ export class RateLimiter {
   }
 
   /**
-   * Gives back permits that this replica has used in the current window. This replica can use them at once, and the others after about
+   * Gives back credits that this replica has used in the current window. This replica can use them at once, and the others after about
    * a second at most.
    */
   refund(key = "", cost = 1): void {
@@ -161,14 +161,14 @@ export class RateLimiter {
     }
   }
 
-  private otherPools(): readonly PermitPool[] {
+  private otherPools(): readonly CreditPool[] {
     const { others } = this.registry;
     if (others.length === 0) return noPools;
     return others.map(({ windowMs, limit }) => {
       let pool = this.followers.get(windowMs);
       if (pool?.limit !== limit) {
         const batchSize = Math.min(this.settings.batchSize, Math.ceil(limit / 10));
-        pool = new PermitPool(this.coordinator, { ...this.settings, windowMs, limit, batchSize }, null);
+        pool = new CreditPool(this.coordinator, { ...this.settings, windowMs, limit, batchSize }, null);
         pool.evictsKeys = true;
         this.followers.set(windowMs, pool);
       }
@@ -177,7 +177,7 @@ export class RateLimiter {
   }
 }
 
-/** The result with fewer permits left, or else with the longer wait. */
+/** The result with fewer credits left, or else with the longer wait. */
 function stricter(one: RateLimitResult, other: RateLimitResult): RateLimitResult {
   return (other.remaining - one.remaining || one.retryAfterMs - other.retryAfterMs) < 0 ? other : one;
 }

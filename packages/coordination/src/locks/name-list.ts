@@ -11,8 +11,8 @@
 
 import { onAbort } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
-import type { Coordinator } from "./coordinator.ts";
-import { busyError } from "./errors.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { busyError } from "../errors.ts";
 import { releaseAll } from "./multi-permit.ts";
 import type { AcquireOptions, Permit, PermitSource } from "./permit.ts";
 import { lossOf, type Scope, type Taken } from "./scoped-work.ts";

@@ -9,10 +9,10 @@ import { ClientError, closedError } from "@quorate/etcd-client/error";
 import { range } from "@quorate/etcd-client/kv";
 import type { WaitQueue } from "@quorate/etcd-client/open-waits";
 import type { QueueKey } from "@quorate/etcd-client/queue-key";
-import type { Coordinator } from "./coordinator.ts";
-import { busyError, explain, lostError } from "./errors.ts";
-import { createHold, type Hold } from "./hold.ts";
-import { readRequests } from "./key-layout.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { busyError, explain, lostError } from "../errors.ts";
+import { createHold, type Hold } from "../hold.ts";
+import { readRequests } from "../key-layout.ts";
 import type { Scope, Taken } from "./scoped-work.ts";
 import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
 

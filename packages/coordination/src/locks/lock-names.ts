@@ -3,7 +3,7 @@
  */
 
 import { emitWarning } from "@quorate/etcd-client/warning";
-import { nameLengthMax } from "./key-layout.ts";
+import { nameLengthMax } from "../key-layout.ts";
 
 type Kind = "mutex" | "lock";
 

@@ -13,7 +13,7 @@ import { ClientError, toClientError } from "@quorate/etcd-client/error";
 import { grantExpiringLease, leavesLeaseUnused } from "@quorate/etcd-client/expiring-lease";
 import { revokeLease } from "@quorate/etcd-client/lease";
 import type { CancelTimer } from "@quorate/foundation";
-import type { Coordinator } from "./coordinator.ts";
+import type { Coordinator } from "../coordinator.ts";
 
 /** A lease for one or more writes. */
 export type EntryLease = {

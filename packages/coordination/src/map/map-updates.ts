@@ -12,8 +12,8 @@ import { op } from "@quorate/etcd-client/operation";
 import { toBytes } from "@quorate/etcd-client/selection";
 import { beginTxn, compare } from "@quorate/etcd-client/txn";
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
-import type { Coordinator } from "./coordinator.ts";
-import { busyError } from "./errors.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { busyError } from "../errors.ts";
 import { earlierWriteError, type WriteOrder } from "./write-order.ts";
 
 /** An entry's JSON, from the store or from an earlier update of the batch. */

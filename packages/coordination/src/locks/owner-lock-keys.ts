@@ -21,9 +21,9 @@ import { revokeLease } from "@quorate/etcd-client/lease";
 import { op } from "@quorate/etcd-client/operation";
 import { beginTxn, compare } from "@quorate/etcd-client/txn";
 import { createSystemClock, systemClock } from "@quorate/foundation/system-clock";
-import { type Coordinator, trustedTtlShare } from "./coordinator.ts";
-import { explain } from "./errors.ts";
-import { readRequest, unescapeName } from "./key-layout.ts";
+import { type Coordinator, trustedTtlShare } from "../coordinator.ts";
+import { explain } from "../errors.ts";
+import { readRequest, unescapeName } from "../key-layout.ts";
 
 /** A mutex that is held for an owner. */
 export type MutexOwner = { readonly name: string; readonly owner: string; readonly fencingToken: number };

@@ -6,9 +6,9 @@ import type { ClientError } from "@quorate/etcd-client/error";
 export type RateLimitResult = {
   /** Whether the request is within the limit. */
   readonly isAllowed: boolean;
-  /** The number of permits per window. */
+  /** The number of credits per window. */
   readonly limit: number;
-  /** At most this many permits are left in the window. Other replicas may have used some of them. */
+  /** At most this many credits are left in the window. Other replicas may have used some of them. */
   readonly remaining: number;
   /** The end of the window, in milliseconds since 1970. */
   readonly resetAtMs: number;
@@ -22,7 +22,7 @@ type Request = {
   endMs: number;
   /** Whether its key has been read for it. */
   isChecked?: true;
-  /** The error of a write that may have stranded its permits. A denial could then be wrong. */
+  /** The error of a write that may have stranded its credits. A denial could then be wrong. */
   failure?: ClientError;
   readonly result: PromiseWithResolvers<RateLimitResult>;
 };
@@ -31,25 +31,25 @@ type Request = {
 export type Bucket = {
   readonly key: string;
   readonly startMs: number;
-  /** Permits that all replicas have requested, and this one's part, as of `revision`. */
+  /** Credits that all replicas have requested, and this one's part, as of `revision`. */
   taken: number;
   takenHere: number;
   /** When this replica last read or wrote the key; 0 if never. */
   revision: number;
-  /** Permits of this replica: unused and used. */
+  /** Credits of this replica: unused and used. */
   available: number;
   used: number;
-  /** Refunds of permits that were used before the key was evicted. They wait for a read of the key. */
+  /** Refunds of credits that were used before the key was evicted. They wait for a read of the key. */
   owed: number;
   /** The part of `takenHere` that exceeded the limit or is being returned, and the revision of this replica's key. */
   excess: number;
   ownRevision: number;
-  /** The revision at which a replica last returned permits of the key; 0 if none has. */
+  /** The revision at which a replica last returned credits of the key; 0 if none has. */
   returnedRevision: number;
   waiting: Request[];
 };
 
-const noPermits = { available: 0, used: 0, owed: 0, excess: 0 } as const;
+const noCredits = { available: 0, used: 0, owed: 0, excess: 0 } as const;
 
 /** The heap for a key's bucket. */
 export function bucketBytes(key: string): number {
@@ -71,7 +71,7 @@ export function newBucket(key: string, startMs: number): Bucket {
   };
 }
 
-/** The permits that this replica can still get, from its bucket and a read of the store. Either may be the older one. */
+/** The credits that this replica can still get, from its bucket and a read of the store. Either may be the older one. */
 export function remainingOf(
   bucket: Bucket | undefined,
   read: Pick<Bucket, "taken" | "takenHere" | "revision">,
@@ -87,21 +87,21 @@ export function remainingOf(
   return Math.min(bucket.available, takenHere) + Math.max(0, limit - taken + arriving + leaving);
 }
 
-/** Makes the owed permits available, as far as the store counts permits of this replica that the bucket does not know. */
+/** Makes the owed credits available, as far as the store counts credits of this replica that the bucket does not know. */
 export function settleOwed(bucket: Bucket): void {
   const earlier = bucket.takenHere - bucket.used - bucket.available - bucket.excess;
   bucket.available += Math.max(0, Math.min(bucket.owed, earlier));
   bucket.owed = 0;
 }
 
-/** Stops using a bucket's unused permits, and returns by how much its number may fall. */
+/** Stops using a bucket's unused credits, and returns by how much its number may fall. */
 export function giveUp(bucket: Bucket): number {
-  const permits = Math.max(0, Math.min(bucket.takenHere - bucket.used, bucket.available + bucket.excess));
+  const credits = Math.max(0, Math.min(bucket.takenHere - bucket.used, bucket.available + bucket.excess));
   bucket.available = 0;
-  bucket.excess = permits;
+  bucket.excess = credits;
   // Requests that arrive meanwhile must wait for the store.
-  bucket.taken = Math.max(0, bucket.taken - permits);
-  return permits;
+  bucket.taken = Math.max(0, bucket.taken - credits);
+  return credits;
 }
 
 export function batchOf(
@@ -125,10 +125,10 @@ export function batchOf(
 
 /** A response below the revision that was seen before its request comes from a store that issues revisions again, as a restored etcd does. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
-  if (revision < seenRevision) Object.assign(bucket, noPermits, { revision: 0, returnedRevision: 0 });
+  if (revision < seenRevision) Object.assign(bucket, noCredits, { revision: 0, returnedRevision: 0 });
 }
 
-/** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's permits. */
+/** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's credits. */
 export function noteOwnKey(bucket: Bucket, modRevision: number): void {
-  if (bucket.takenHere > 0 && modRevision < bucket.ownRevision) Object.assign(bucket, noPermits);
+  if (bucket.takenHere > 0 && modRevision < bucket.ownRevision) Object.assign(bucket, noCredits);
 }

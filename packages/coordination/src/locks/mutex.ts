@@ -1,6 +1,6 @@
 /**
  * A lock of one name or several, which a process or an owner holds. Each name is a semaphore with a limit of 1. This file checks
- * the arguments; `name-list.ts` takes the names, and `owner-lock.ts` makes them an owner's.
+ * the arguments; `name-list.ts` takes the names, and `owner-lock-calls.ts` makes them an owner's.
  */
 
 import {
@@ -13,12 +13,12 @@ import {
   rule,
 } from "@quorate/etcd-client/arguments";
 import { ClientError } from "@quorate/etcd-client/error";
-import type { Coordinator } from "./coordinator.ts";
-import { explain } from "./errors.ts";
-import { nameLengthMax } from "./key-layout.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { explain } from "../errors.ts";
+import { nameLengthMax } from "../key-layout.ts";
 import { combinePermits, type MultiPermit, withFences } from "./multi-permit.ts";
 import { isTaken, type NameList, takeAll, type Wait } from "./name-list.ts";
-import { deleteHolders, OwnerLock, readHolders } from "./owner-lock.ts";
+import { deleteHolders, OwnerLock, readHolders } from "./owner-lock-calls.ts";
 import { type Permit, PermitSource } from "./permit.ts";
 import { runScoped, type Scope, type Taken } from "./scoped-work.ts";
 

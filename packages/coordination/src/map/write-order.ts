@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { warnOnce } from "@quorate/etcd-client/arguments";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { CancelTimer, Clock } from "@quorate/foundation";
-import { explain } from "./errors.ts";
+import { explain } from "../errors.ts";
 
 /** What the next write waits for, by key. */
 type Queues = Map<string, Promise<unknown>>;

@@ -5,8 +5,8 @@
 import { ClientError } from "@quorate/etcd-client/error";
 import type { HeapBudget } from "@quorate/etcd-client/heap-budget";
 import { toBytes } from "@quorate/etcd-client/selection";
-import type { KeySummary } from "./key-summary.ts";
-import type { Mirror } from "./mirror.ts";
+import type { KeySummary } from "../key-summary.ts";
+import type { Mirror } from "../mirror.ts";
 
 /** What one write holds until the local copy has it. */
 export type Reservation = {

@@ -11,8 +11,8 @@ import { acquireFirstPosition, type QueueDeps } from "@quorate/etcd-client/queue
 import { goneError } from "@quorate/etcd-client/queue-key";
 import { type Bytes, toBytes } from "@quorate/etcd-client/selection";
 import { onGuardedDeletion } from "@quorate/etcd-client/txn";
+import type { Shutdown } from "../shutdown.ts";
 import { delayClose } from "./scoped-work.ts";
-import type { Shutdown } from "./shutdown.ts";
 
 /**
  * Runs `work` while holding the lock. Throws the error of `work`, or ClientError `lease-lost` if the lock was lost

@@ -16,10 +16,10 @@ import { goneError, QueueKey, watchAfterMs } from "@quorate/etcd-client/queue-ke
 import { toBytes } from "@quorate/etcd-client/selection";
 import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
 import { beginTxn, compare } from "@quorate/etcd-client/txn";
-import type { Coordinator } from "./coordinator.ts";
-import { hasRoom, readRequest, readRequests } from "./key-layout.ts";
-import { Mirror } from "./mirror.ts";
-import { isLockOf } from "./owned-locks.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { hasRoom, readRequest, readRequests } from "../key-layout.ts";
+import { Mirror } from "../mirror.ts";
+import { isLockOf } from "./owner-lock-keys.ts";
 
 /** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
 export const callTimeoutMsMin = 2_000;
@@ -34,7 +34,7 @@ type Demand = {
   readonly weight: number;
   readonly limit: number;
   readonly ttlSeconds: number;
-  /** The key may become this owner's lock; see `owned-locks.ts`. */
+  /** The key may become this owner's lock; see `owner-lock-keys.ts`. */
   readonly owner: string | undefined;
 };
 

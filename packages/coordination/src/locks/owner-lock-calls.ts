@@ -1,5 +1,5 @@
 /**
- * The calls on a lock that an owner holds for a time. `owned-locks.ts` has its stored form.
+ * The calls on a lock that an owner holds for a time. `owner-lock-keys.ts` has its stored form.
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
@@ -10,11 +10,18 @@ import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { taskBytes } from "@quorate/etcd-client/queue-charge";
 import { watchAfterMs } from "@quorate/etcd-client/queue-key";
 import { compare } from "@quorate/etcd-client/txn";
-import { busyError, explain } from "./errors.ts";
-import { readRequest } from "./key-layout.ts";
+import { busyError, explain } from "../errors.ts";
+import { readRequest } from "../key-layout.ts";
 import type { Fence } from "./multi-permit.ts";
 import { isTaken, leftMs, type NameList, refusal, TakenNames, type Wait } from "./name-list.ts";
-import { deleteLock, type FirstKeys, type Fit, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
+import {
+  deleteLock,
+  type FirstKeys,
+  type Fit,
+  isLockOf,
+  readFirstKeys,
+  writeLocks,
+} from "./owner-lock-keys.ts";
 import { callTimeoutMsMin } from "./semaphore-queue.ts";
 
 /** One owner's lock on the names of a mutex. The methods throw as those of `Mutex` do. */

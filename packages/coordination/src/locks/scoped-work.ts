@@ -4,7 +4,7 @@
 
 import { type ClientError, lossWithCause, toClientError } from "@quorate/etcd-client/error";
 import type { WorkHold } from "@quorate/etcd-client/running-work";
-import type { Shutdown } from "./shutdown.ts";
+import type { Shutdown } from "../shutdown.ts";
 
 /** Marks a permit that is released when its work ends. A closing client leaves that to the work. */
 export type Scope = "scoped";

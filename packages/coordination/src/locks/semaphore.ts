@@ -4,9 +4,9 @@
 
 import { checkFunction, checkInteger, checkOptions, type Rules } from "@quorate/etcd-client/arguments";
 import { range } from "@quorate/etcd-client/kv";
-import type { Coordinator } from "./coordinator.ts";
-import { explain } from "./errors.ts";
-import { readRequests, type SemaphoreRequest } from "./key-layout.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { explain } from "../errors.ts";
+import { readRequests, type SemaphoreRequest } from "../key-layout.ts";
 import { type AcquireOptions, type Permit, PermitSource } from "./permit.ts";
 import { runScoped } from "./scoped-work.ts";
 

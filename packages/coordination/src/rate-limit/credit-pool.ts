@@ -1,12 +1,12 @@
 /**
- * A rate limit's permits in fixed windows. Requests are decided in memory, from batches that are taken from the store.
+ * A rate limit's credits in fixed windows. Requests are decided in memory, from batches that are taken from the store.
  *
- * Each replica writes the number of permits that it has requested to a key of its own, and reads all replicas' numbers
+ * Each replica writes the number of credits that it has requested to a key of its own, and reads all replicas' numbers
  * in the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A
- * batch grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of
- * the limit and few permits are stranded. One transaction serves many keys, and only one is in flight.
+ * batch grows with the replica's use and shrinks as the window's credits run out, so writes grow with the logarithm of
+ * the limit and few credits are stranded. One transaction serves many keys, and only one is in flight.
  *
- * A replica lowers its number to return permits, and names the keys in a notice that the others watch. So a used-up key is
+ * A replica lowers its number to return credits, and names the keys in a notice that the others watch. So a used-up key is
  * rejected from memory until there is a reason to read it again.
  */
 
@@ -20,9 +20,9 @@ import type { WatchEvent } from "@quorate/etcd-client/subscription";
 import { beginTxn, compare } from "@quorate/etcd-client/txn";
 import { Watch } from "@quorate/etcd-client/watch";
 import { Deadline, pause } from "@quorate/foundation";
-import type { Coordinator } from "./coordinator.ts";
-import { busyError, explain } from "./errors.ts";
-import { counterPrefix, fieldsOf } from "./key-layout.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { busyError, explain } from "../errors.ts";
+import { counterPrefix, fieldsOf } from "../key-layout.ts";
 import {
   type Bucket,
   batchOf,
@@ -34,7 +34,7 @@ import {
   type RateLimitResult,
   remainingOf,
   settleOwed,
-} from "./permit-bucket.ts";
+} from "./bucket.ts";
 import type { WindowRegistry } from "./window-registry.ts";
 
 /** The checked options of a rate limit, with the start of its keys and its name in errors. */
@@ -67,11 +67,11 @@ const writesPerLeaseMax = 10_000;
 const idleMs = 1_000;
 /** The longest wait between two checks for that, after which a change of the wall clock is noticed. */
 const idleCheckMsMax = 60_000;
-/** Refunded permits within a batch serve this replica's next requests for this long, which saves two writes for each. */
+/** Refunded credits within a batch serve this replica's next requests for this long, which saves two writes for each. */
 const refundKeptMs = 1_000;
 
 /** Decides a rate limit's requests from batches that this replica takes from the store. Its methods take keys in their stored form. */
-export class PermitPool {
+export class CreditPool {
   readonly limit: number;
   readonly windowMs: number;
   /** Whether a key beyond `keysMax` replaces the least recently used one, instead of failing. The store keeps the count. */
@@ -94,12 +94,12 @@ export class PermitPool {
   private bytes = 0;
   /** Buckets with waiting requests, in the order of their next transaction. */
   private readonly hungry = new Set<Bucket>();
-  /** Those of them that have permits to return. */
+  /** Those of them that have credits to return. */
   private readonly returning = new Set<Bucket>();
   /** Buckets whose refunds are returned when the timer fires. */
   private readonly refunded = new Set<Bucket>();
   private hasRefunds = false;
-  /** Whether a key has been evicted in this window, so that a bucket may not know all of its used permits. */
+  /** Whether a key has been evicted in this window, so that a bucket may not know all of its used credits. */
   private hasEvicted = false;
   /** The position of the next eviction. A new iterator would pass all deleted entries again. */
   private oldest: Iterator<Bucket, undefined> | null = null;
@@ -174,9 +174,9 @@ export class PermitPool {
     if (registered !== null) registry?.load(registered.keyValues, registered.revision, seenRevision);
     let [taken, takenHere] = [0, 0];
     for (const keyValue of found.keyValues) {
-      const permits = this.readTaken(keyValue.text());
-      taken += permits;
-      if (keyValue.keyText() === prefix + this.taker) takenHere = permits;
+      const credits = this.readTaken(keyValue.text());
+      taken += credits;
+      if (keyValue.keyText() === prefix + this.taker) takenHere = credits;
     }
     const remaining = remainingOf(buckets.get(stored), { taken, takenHere, revision: found.revision }, limit);
     return this.resultOf(remaining > 0, remaining, startMs);
@@ -186,13 +186,13 @@ export class PermitPool {
     if (this.current().size > 0 && this.hasEvicted && this.isFull) this.makeRoom(stored);
     const bucket = this.hasEvicted ? this.bucketOf(stored) : this.buckets.get(stored);
     if (bucket === undefined) return;
-    const permits = Math.min(cost, bucket.used);
-    if (this.hasEvicted && permits < cost) {
-      bucket.owed += cost - permits;
+    const credits = Math.min(cost, bucket.used);
+    if (this.hasEvicted && credits < cost) {
+      bucket.owed += cost - credits;
       this.returnLater(bucket);
-    } else if (permits === 0) return;
-    bucket.used -= permits;
-    bucket.available += permits;
+    } else if (credits === 0) return;
+    bucket.used -= credits;
+    bucket.available += credits;
     this.hasRefunds = true;
     if (this.batchSize === 1 || bucket.available > this.batchSize) return this.returnLater(bucket);
     if (this.refunded.size === 0) void this.returnRefunds();
@@ -280,7 +280,7 @@ export class PermitPool {
     this.refunded.clear();
   }
 
-  /** A bucket without waiting requests returns its unused permits in its next transaction. */
+  /** A bucket without waiting requests returns its unused credits in its next transaction. */
   private returnLater(bucket: Bucket): void {
     if (this.isStopped || this.coordinator.caller.lifetime.aborted) return;
     this.returning.add(bucket);
@@ -399,37 +399,37 @@ export class PermitPool {
 
   private async refill(buckets: readonly Bucket[], deadline: Deadline, lease: bigint): Promise<void> {
     const { caller, history } = this.coordinator;
-    // A late copy of a return would otherwise give back permits that are taken now.
+    // A late copy of a return would otherwise give back credits that are taken now.
     if (this.isStopped) throw closedError();
     const plans = buckets.map((bucket) => ({
       bucket,
       before: bucket.takenHere,
       seenRevision: bucket.revision,
-      permits:
+      credits:
         bucket.waiting.length === 0 || bucket.excess > 0
           ? -this.giveUp(bucket)
           : batchOf(bucket, this.limit, this.batchSize),
     }));
-    const takes = plans.map(({ bucket, before, permits }) => {
+    const takes = plans.map(({ bucket, before, credits }) => {
       const prefix = this.prefixOf(bucket);
       const key = prefix + this.taker;
-      const after = before + permits;
+      const after = before + credits;
       // The comparison keeps a late copy of an earlier request from lowering the number.
       const isUnchanged = compare.modRevision(key).equals(bucket.ownRevision);
       const change =
-        permits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
+        credits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
       return beginTxn(caller)
         .if(before === 0 ? compare.missing(key) : isUnchanged)
         .do(change, op.range({ prefix }))
         .else(op.range({ prefix }))
         .nested();
     });
-    const returned = plans.filter(({ permits }) => permits < 0).map(({ bucket }) => bucket);
+    const returned = plans.filter(({ credits }) => credits < 0).map(({ bucket }) => bucket);
     const registry = lease === this.registeredLease && this.isWatching ? null : this.registry;
     const registryRevision = registry?.revision ?? 0;
     const registration =
       registry === null ? [] : [registry.register(this.taker, lease), op.range({ prefix: registry.prefix })];
-    // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
+    // If a response is lost, the repetition finds the credits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
       .do(...takes, ...this.noticeOf(returned, lease), ...registration)
       .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
@@ -438,7 +438,7 @@ export class PermitPool {
     if (registered !== undefined && "keyValues" in registered)
       registry?.load(registered.keyValues, result.revision, registryRevision);
     this.registeredLease = lease;
-    for (const [index, { bucket, permits, seenRevision }] of plans.entries()) {
+    for (const [index, { bucket, credits, seenRevision }] of plans.entries()) {
       noteRestore(bucket, seenRevision, result.revision);
       const take = result.results[index];
       if (take === undefined || !("succeeded" in take) || bucket.revision > result.revision) continue;
@@ -456,18 +456,18 @@ export class PermitPool {
       }
       // A return whose comparison has failed may have happened earlier, so it is not repeated.
       bucket.excess = 0;
-      if (!take.succeeded || permits <= 0) continue;
-      const excess = Math.min(permits, Math.max(0, bucket.taken - this.limit));
-      bucket.available += permits - excess;
+      if (!take.succeeded || credits <= 0) continue;
+      const excess = Math.min(credits, Math.max(0, bucket.taken - this.limit));
+      bucket.available += credits - excess;
       bucket.excess = excess;
-      // An excess only hides permits that are returned, so it costs no write before there are any.
+      // An excess only hides credits that are returned, so it costs no write before there are any.
       if (excess > 0 && (this.hasRefunds || bucket.returnedRevision > 0)) this.returnLater(bucket);
     }
     history.noteWrite(`${this.prefix}reset`, result.revision);
     if (!this.isWatching) void this.watchNotices(result.revision + 1);
   }
 
-  /** The write that reports returned permits to the other replicas, if there are any. */
+  /** The write that reports returned credits to the other replicas, if there are any. */
   private noticeOf(returned: readonly Bucket[], lease: bigint | undefined) {
     if (returned.length === 0 || lease === undefined) return [];
     const notice = JSON.stringify({ version: 1, keys: returned.map(({ key }) => key) });
@@ -479,8 +479,8 @@ export class PermitPool {
     return giveUp(bucket);
   }
 
-  /** At the close, withdraws the registration and returns unused permits, the largest batches first. What fails is stranded, as after a crash. */
-  private async returnPermits(): Promise<void> {
+  /** At the close, withdraws the registration and returns unused credits, the largest batches first. What fails is stranded, as after a crash. */
+  private async returnCredits(): Promise<void> {
     const { caller, clock } = this.coordinator;
     this.isStopped = true;
     const endMs = clock.now() + releaseTimeoutMs;
@@ -540,7 +540,7 @@ export class PermitPool {
         request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
     }
     if (bucket.waiting.length > 0) this.hungry.add(bucket);
-    // These permits were taken for requests that have failed meanwhile.
+    // These credits were taken for requests that have failed meanwhile.
     else if (bucket.available >= this.batchSize) this.returnLater(bucket);
   }
 
@@ -648,7 +648,7 @@ export class PermitPool {
     try {
       onAbort(
         ended.signal,
-        this.coordinator.shutdown.add("rest", { subject: this.subject, stop: () => this.returnPermits() }),
+        this.coordinator.shutdown.add("rest", { subject: this.subject, stop: () => this.returnCredits() }),
       );
       const options = {
         // No counter's key begins with a letter.
