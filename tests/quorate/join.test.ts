@@ -138,6 +138,17 @@ suite("one replica", () => {
     assert.deepEqual(dataDirs(), []);
   });
 
+  test("has a close, a destroy and a schedule that work as callbacks", async () => {
+    for (const end of ["close", "destroy"] as const) {
+      await using cluster = await join({ log });
+      const { schedule, [end]: stop } = cluster;
+      assert.equal(schedule("report", "@manual", () => undefined).name, "report");
+      await Reflect.apply(stop, process, end === "close" ? ["SIGTERM", 15] : []);
+      await assert.rejects(cluster.get("key"), { code: "closed" });
+      await until(() => cluster.status().message === "this replica is closed");
+    }
+  });
+
   test("compacts the history that a counter leaves", async () => {
     await using cluster = await join({ coordination: { keepRevisions: 100 } });
     await cluster.counter("hits").add();

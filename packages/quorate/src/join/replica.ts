@@ -141,10 +141,10 @@ export class Replica {
 /** Reads the argument of `close`. Throws JoinError `bad-configuration`. */
 function readLeave(argument: unknown): boolean {
   // `close` may be registered with `process.on`, which passes the signal's name.
-  const given: { readonly leave?: unknown } =
+  const given: { readonly leave?: boolean } =
     typeof argument === "object" && argument !== null ? argument : {};
   const { leave = false } = given;
-  warnOfUnknownOptions<{ readonly leave?: boolean }>("close", given, { leave: true });
+  warnOfUnknownOptions<typeof given>("close", given, { leave: true });
   if (argument === true)
     process.emitWarning("close ignores the argument true; to leave for good, pass { leave: true }", {
       code: "QUORATE_ARGUMENT",
