@@ -20,7 +20,7 @@ import { wrapDial } from "../src/workloads/wrap-dial.ts";
 type Interceptor = <Response>(send: () => Promise<Response>) => Promise<Response>;
 
 /** The wall clock at virtual time 0, which is the start of an hour. */
-const originMs = Date.UTC(2030, 0, 1);
+export const originMs = Date.UTC(2030, 0, 1);
 
 const ignore = (): void => undefined;
 export const dropped = (): ClientError => statusError(RpcCode.unavailable, "Connection dropped", null);
@@ -52,15 +52,16 @@ export function withClients(
   const now = (): number => testbed.clock.now();
   const sleepUntil = (atMs: number): Promise<void> => sleep(atMs - now());
   let tags = 0;
-  const start = (name: string): ScriptedClient =>
-    new ScriptedClient(virtual, name, isEmbedded ? new ProcessLeases(++tags) : null, members);
+  const startWith: Scene["startWith"] = (name, adjust) =>
+    new ScriptedClient(virtual, name, isEmbedded ? new ProcessLeases(++tags) : null, members, adjust);
+  const start = (name: string): ScriptedClient => startWith(name, (options) => options);
   const servers = testbed.machines.slice(0, members);
   for (const server of servers) {
     // As in production, a watch that catches up gets many revisions in one response.
     Object.assign(server.thresholds.member, { watchLimits: {} });
     server.start();
   }
-  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start, servers }));
+  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start, startWith, servers }));
   return virtual.run(done, 3_600_000);
 }
 
@@ -71,7 +72,11 @@ export type Scene = Pick<VirtualScenario, "sleep" | "until"> & {
   readonly sleepUntil: (atMs: number) => Promise<void>;
   /** Starts a process with a client. */
   readonly start: (name: string) => ScriptedClient;
+  readonly startWith: (name: string, adjust: AdjustOptions) => ScriptedClient;
 };
+
+/** Returns the options of a client, given the usual ones. */
+type AdjustOptions = (options: ClientOptions) => ClientOptions;
 
 export class ScriptedClient {
   readonly process: SimulatedApplication;
@@ -94,18 +99,24 @@ export class ScriptedClient {
   private held: (() => void)[] | null = null;
   private isRefused = false;
 
-  constructor(virtual: VirtualScenario, name: string, leases: ProcessLeases | null, members = 1) {
+  constructor(
+    virtual: VirtualScenario,
+    name: string,
+    leases: ProcessLeases | null,
+    members = 1,
+    adjust: AdjustOptions = (options) => options,
+  ) {
     this.virtual = virtual;
     this.process = virtual.testbed.startApplication(name);
     const seams = this.process.clientSeams({});
-    const options: ClientOptions = {
+    const options = adjust({
       ...seams,
       endpoints: virtual.testbed.machines.slice(0, members).map(({ clientUrl }) => clientUrl),
       clock: { ...this.process.clock, wallNow: () => originMs + virtual.testbed.clock.now() + this.skewMs },
       dial: wrapDial(seams.dial, (connection) => this.wrap(connection)),
       coordination: { replica: name },
       onEvent: ignore,
-    };
+    });
     this.client =
       leases === null
         ? createClient(options)
