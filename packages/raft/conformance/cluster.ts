@@ -4,6 +4,7 @@
  * The state machine concatenates what it applies, so that a snapshot shows what went into it.
  */
 
+import { CommandError, Fault } from "@quorate/testkit/transcript";
 import {
   decodeConfChange,
   decodeConfChangeV2,
@@ -28,7 +29,6 @@ import {
 } from "../src/index.ts";
 import { logLine } from "./log-line.ts";
 import type { Output } from "./output.ts";
-import { CommandError, Fault } from "./script.ts";
 import { renderMessage, renderReady } from "./text.ts";
 
 /** The settings that a script may change. */

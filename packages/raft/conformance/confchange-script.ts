@@ -2,6 +2,7 @@
  * Confchange scripts: the rules of membership changes alone, without logs or messages.
  */
 
+import { CommandError, type Directive, Fault, needBoolean, needValue } from "@quorate/testkit/transcript";
 import {
   applySimple,
   type ConfChangeSingle,
@@ -11,7 +12,6 @@ import {
   type Membership,
   type Refusal,
 } from "../src/index.ts";
-import { CommandError, type Directive, Fault, needBoolean, needValue } from "./script.ts";
 import { parseChanges, renderConfig, renderProgressMap } from "./text.ts";
 
 /** The commands of confchange scripts. */

@@ -4,8 +4,8 @@
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { basename, extname, join, sep } from "node:path";
+import { type Directive, parseScript } from "@quorate/testkit/transcript";
 import { commandsOfKind, type ScriptKind } from "./runner.ts";
-import { type Directive, parseScript } from "./script.ts";
 
 /** A script that was found. */
 export type FoundScript = { readonly path: string; readonly kind: ScriptKind };

@@ -4,7 +4,7 @@
  */
 
 import { basename } from "node:path";
-import type { Directive } from "./script.ts";
+import type { Directive } from "@quorate/testkit/transcript";
 
 /** The published scripts that have an election with asynchronous writes. */
 const scripts = new Set(["async_storage_writes.txt", "async_storage_writes_append_aba_race.txt"]);

@@ -3,6 +3,18 @@
  */
 
 import {
+  CommandError,
+  type Directive,
+  Fault,
+  needBoolean,
+  needKey,
+  needValue,
+  pairs,
+  parseBoolean,
+  parseNumber,
+  plainIds,
+} from "@quorate/testkit/transcript";
+import {
   type ConfChange,
   ConfChangeTransition,
   type ConfChangeV2,
@@ -15,18 +27,6 @@ import {
 } from "../src/index.ts";
 import { Cluster, electionTicks, heartbeatTicks, latest, type Node, type NodeSettings } from "./cluster.ts";
 import { logLevels, Output } from "./output.ts";
-import {
-  CommandError,
-  type Directive,
-  Fault,
-  needBoolean,
-  needKey,
-  needValue,
-  pairs,
-  parseBoolean,
-  parseNumber,
-  plainIds,
-} from "./script.ts";
 import {
   checkAlive,
   parseChanges,

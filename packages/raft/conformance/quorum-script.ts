@@ -5,6 +5,7 @@
  * the output, so that the directive fails.
  */
 
+import { type Directive, Fault, pairs, parseNumber } from "@quorate/testkit/transcript";
 import {
   type AckedIndexes,
   jointCommitted,
@@ -14,7 +15,6 @@ import {
   type NodeId,
   VoteResult,
 } from "../src/index.ts";
-import { type Directive, Fault, pairs, parseNumber } from "./script.ts";
 
 /** The commands of quorum scripts. */
 export const quorumCommands: ReadonlySet<string> = new Set(["committed", "vote"]);

@@ -3,11 +3,11 @@
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
+import { type Directive, parseScript, rewriteScript, type Script } from "@quorate/testkit/transcript";
 import { confchangeCommands, startConfchange } from "./confchange-script.ts";
 import { hasHeldVotes, runWithHeldVotes } from "./held-votes.ts";
 import { interactionCommands, startInteraction } from "./interaction.ts";
 import { quorumCommands, startQuorum } from "./quorum-script.ts";
-import { type Directive, parseScript, rewriteScript, type Script } from "./script.ts";
 
 /** What a script exercises. */
 export type ScriptKind = "interaction" | "confchange" | "quorum";

@@ -2,6 +2,7 @@
  * The core's data in the words of the scripts: configurations, membership changes, entries, messages, Readys and refusals.
  */
 
+import { CommandError, Fault, parseNumber } from "@quorate/testkit/transcript";
 import {
   appendThread,
   applyThread,
@@ -31,7 +32,6 @@ import {
   Role,
   type Snapshot,
 } from "../src/index.ts";
-import { CommandError, Fault, parseNumber } from "./script.ts";
 
 /** An id as log lines and addresses show it: hexadecimal. */
 export function renderId(id: NodeId): string {

@@ -4,9 +4,9 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { describe, test } from "node:test";
 import { scratch } from "@quorate/testkit";
+import { parseScript } from "@quorate/testkit/transcript";
 import { classify, findScripts } from "../conformance/discovery.ts";
 import { runFile, runScript } from "../conformance/runner.ts";
-import { parseScript } from "../conformance/script.ts";
 
 const folder = scratch();
 

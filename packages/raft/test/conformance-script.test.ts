@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { parseCommandLine, parseScript, rewriteScript } from "@quorate/testkit/transcript";
 import * as fc from "fast-check";
-import { parseCommandLine, parseScript, rewriteScript } from "../conformance/script.ts";
 
 function lines(...parts: string[]): string {
   return `${parts.join("\n")}\n`;

@@ -9,11 +9,7 @@
 import assert from "node:assert/strict";
 import { ClientError, type JobContext, type ScheduleOptions, type ScheduleRun } from "@quorate/client";
 import { limitRuns } from "@quorate/client/embedded";
-import {
-  type CommandLine,
-  type Directive,
-  parseCommandLine,
-} from "../../../packages/raft/conformance/script.ts";
+import { type CommandLine, type Directive, parseCommandLine } from "@quorate/testkit/transcript";
 import { wrapDial } from "../src/workloads/wrap-dial.ts";
 import { dropped, originMs, type Scene, type ScriptedClient } from "./scripted-clients.ts";
 

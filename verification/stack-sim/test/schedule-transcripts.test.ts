@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { parseScript, rewriteScript } from "../../../packages/raft/conformance/script.ts";
+import { parseScript, rewriteScript } from "@quorate/testkit/transcript";
 import { ScheduleCommands } from "./schedule-commands.ts";
 import { withClients } from "./scripted-clients.ts";
 

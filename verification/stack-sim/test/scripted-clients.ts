@@ -61,7 +61,9 @@ export function withClients(
     Object.assign(server.thresholds.member, { watchLimits: {} });
     server.start();
   }
-  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start, startWith, servers }));
+  const done = sleepUntil(3000).then(() =>
+    script({ now, sleep, sleepUntil, until, start, startWith, servers }),
+  );
   return virtual.run(done, 3_600_000);
 }
 
