@@ -169,11 +169,11 @@ describe("layering", () => {
       "packages/member/src/lost-majority/plug-in.ts": `import "./poll.ts";`,
       "packages/member/src/lost-majority/poll.ts": "",
       "packages/member/src/start.ts": `import "./lost-majority/poll.ts";`,
-      "packages/server/src/server.ts": `import "@quorate/member/lost-majority";`,
+      "packages/daemon/src/server.ts": `import "@quorate/member/lost-majority";`,
     });
     assert.deepEqual(
       found.filter((one) => one.endsWith(" layering")),
-      ["packages/member/src/start.ts:1 layering", "packages/server/src/server.ts:1 layering"],
+      ["packages/member/src/start.ts:1 layering", "packages/daemon/src/server.ts:1 layering"],
     );
   });
 

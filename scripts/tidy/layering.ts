@@ -37,28 +37,35 @@ const libraries = {
   member: layer("raft storage transport", { testImports: ["store"], isSeamed: true }),
   "machine-member": layer("raft storage machine member", { isSeamed: true }),
   "store-member": layer("budget raft storage transport member store", { isSeamed: true }),
-  "registry-server": layer("budget storage member store registry store-member etcd-api", { isSeamed: true }),
   archive: layer("raft storage transport member store store-member", {
     testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
   }),
   doctor: layer("", { isPure: true }),
-  dashboard: layer(`doctor ${clientStack} registry`),
   rpc: layer("budget transport etcd-api"),
-  // Of the client, the server's metrics use only the layout of the keys and the reader of a machine's status.
-  server: layer(
-    `budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard ${clientStack}`,
-    {
-      testImports: ["storage", "transport"],
-    },
+  // Features sit above the server, and `daemon` plugs them in; see packages/server/src/plug-in.ts.
+  server: layer("budget member store store-member archive etcd-api rpc", {
+    testImports: ["storage", "transport", "daemon", "dashboard"],
+  }),
+  "registry-server": layer("budget storage member store registry store-member etcd-api rpc server", {
+    testImports: ["daemon"],
+    isSeamed: true,
+  }),
+  dashboard: layer(`member store store-member rpc server doctor ${clientStack} registry`, {
+    testImports: ["daemon"],
+  }),
+  consul: layer("budget member store registry registry-server store-member server", {
+    testImports: ["rpc", "daemon"],
+  }),
+  daemon: layer(
+    "budget raft storage member store store-member archive rpc server registry-server dashboard consul coordination",
   ),
-  consul: layer("budget member store registry registry-server store-member server", { testImports: ["rpc"] }),
-  daemon: layer("budget raft storage member store store-member archive rpc server consul"),
   "etcd-client": layer("etcd-api"),
   coordination: layer("etcd-api machine etcd-client"),
   client: layer("etcd-api machine etcd-client coordination", { testImports: ["daemon"] }),
   discovery: layer("etcd-api registry etcd-client client", { testImports: ["rpc", "server"] }),
   operations: layer(
-    "storage registry store-member archive etcd-api server etcd-client coordination client doctor",
+    "storage registry store-member archive etcd-api registry-server etcd-client coordination client doctor",
+    { testImports: ["daemon"] },
   ),
   quorate: layer(
     `storage transport machine member machine-member store store-member etcd-api rpc server daemon ${clientStack}`,

@@ -10,6 +10,9 @@ import { placeOf, type Tree } from "./tree.ts";
 /** A disk machine's own code writes real files, so no simulated disk can stand in for its directory. Time and network stay seams. */
 const diskMachineFolder = "packages/machine-member/src/disk/";
 
+/** The registry's health checks implement a seam, with Node's sockets unless they are given simulated ones. */
+const probesFolder = "packages/registry-server/src/probes/";
+
 /** Simulated packages use this folder of `foundation`, so it follows their rules. */
 const bytesFolder = "packages/foundation/src/bytes/";
 
@@ -18,7 +21,7 @@ export function checkSeams(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     const { folder, area } = placeOf(file);
-    if (folder === null || area !== "src") continue;
+    if (folder === null || area !== "src" || file.startsWith(probesFolder)) continue;
     if (!layers.get(folder)?.isSeamed && !file.startsWith(bytesFolder)) continue;
     const add = (line: number, what: string, seam: string): void => {
       const message = `${what} bypasses the ${seam} seam.`;

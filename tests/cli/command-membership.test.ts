@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
-import type { Server } from "@quorate/server";
+import type { Server } from "@quorate/daemon";
 import { freePort, isInstalled, scratch } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import type { Server } from "@quorate/server";
+import type { Server } from "@quorate/daemon";
 import { freePorts, scratch } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "@quorate/testkit/fixtures/etcd";
 import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";

@@ -7,7 +7,7 @@ import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ConsulServer } from "@quorate/consul";
-import type { Server } from "@quorate/server";
+import type { Server } from "@quorate/daemon";
 import { until } from "@quorate/testkit";
 import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
+import type { Server } from "@quorate/daemon";
 import { kvService } from "@quorate/etcd-api";
-import type { Server } from "@quorate/server";
 import { unary } from "@quorate/testkit/fixtures/server/grpc-js-calls";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { ServerSettings } from "../../packages/server/src/settings.ts";

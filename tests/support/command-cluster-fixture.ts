@@ -1,8 +1,9 @@
 /** Clusters in this process for tests of commands, and the program's command tree. */
 
 import assert from "node:assert/strict";
+import type { Server } from "@quorate/daemon";
 import { untilCurrent } from "@quorate/daemon";
-import type { Server, ServerSettings } from "@quorate/server";
+import type { ServerSettings } from "@quorate/server";
 import { until } from "@quorate/testkit";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { Command } from "commander";

@@ -5,10 +5,10 @@
 
 import { readFileSync } from "node:fs";
 import type { TestContext } from "node:test";
+import type { Server } from "@quorate/daemon";
 import { hasData, prepareDirectories, readSettings, startFailure, untilCurrent } from "@quorate/daemon";
 import { readConfigText, readGiven } from "@quorate/daemon/config";
 import { startServer } from "@quorate/daemon/start-server";
-import type { Server } from "@quorate/server";
 
 /** Starts a member that stops with the test; resolves when it serves. Throws what `quorate serve` would print. */
 export async function serveHere(context: TestContext, flags: readonly string[]): Promise<Server> {

@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import type { PeerStatus } from "@quorate/member";
-import { HostAddresses, type HostAddressSeams } from "@quorate/server";
+import { HostAddresses, type HostAddressSeams } from "@quorate/registry-server/host-addresses";
 import type { StoreMember } from "@quorate/store-member";
 import type { ClusterView, MemberNode } from "./services/nodes.ts";
 

@@ -6,8 +6,11 @@
  */
 
 import { randomFillSync } from "node:crypto";
+import type { MemoryBudget } from "@quorate/budget";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import { makeNodeClock, nodeRandom } from "@quorate/member/node";
+import type { RegistryApi } from "@quorate/registry-server";
+import type { Callers } from "@quorate/server";
 import {
   type FillRandom,
   type HttpHandler,
@@ -20,10 +23,10 @@ import {
   RpcError,
   type RpcSeams,
   RpcServer,
-  type Server,
   type ServerLog,
   type TlsSettings,
 } from "@quorate/server";
+import type { StoreMember } from "@quorate/store-member";
 import { Agent, type NodeSettings } from "./agent.ts";
 import { DnsServer, type DnsSettings } from "./dns/dns-server.ts";
 import { failureReporter, guardedClock, type ReportFailure, safeLog } from "./failures.ts";
@@ -67,9 +70,12 @@ export type ConsulSettings = {
 };
 
 /** The member that serves the requests, and its access control. */
-export type ConsulBackend = Pick<Server, "storeMember" | "callers" | "registry"> & {
+export type ConsulBackend = {
+  readonly storeMember: StoreMember;
+  readonly callers: Callers;
+  readonly registry: RegistryApi;
   /** Default: one for this listener alone. @internal */
-  readonly budget?: Server["budget"];
+  readonly budget?: MemoryBudget;
 };
 
 /** The clock, randomness and listeners of a {@link ConsulServer}. DNS always uses Node's sockets. */
@@ -80,7 +86,7 @@ type ConsulSeams = {
   readonly fillRandom: FillRandom;
   readonly interfaceAddresses: () => readonly string[];
   /** The member's budget, if it is known before the member starts. */
-  readonly budget?: Server["budget"];
+  readonly budget?: MemoryBudget;
   /** Null selects Node's sockets. */
   readonly rpc: RpcSeams | null;
 };

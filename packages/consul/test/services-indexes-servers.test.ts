@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
-import type { Server, ServerSettings } from "@quorate/server";
+import type { Server } from "@quorate/daemon";
+import type { ServerSettings } from "@quorate/server";
 import { systemPrincipal } from "@quorate/store";
 import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";

@@ -7,7 +7,8 @@ import {
   type RegistryNode,
   registeredAtAttribute,
 } from "@quorate/registry";
-import { hostOf, type IdMode, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
+import type { IdMode, RegistryCaller } from "@quorate/registry-server";
+import { hostOf, RpcCode, RpcError } from "@quorate/server";
 import { ApiKit, type Extras, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { IdMode } from "@quorate/server";
+import type { IdMode } from "@quorate/registry-server";
 import { alive, dead } from "@quorate/testkit/fixtures/registry-cluster";
 import { randomStream } from "@quorate/testkit/random";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";

@@ -6,11 +6,12 @@ import { hostname } from "node:os";
 import { describeMiswrittenOption } from "@quorate/foundation";
 import { describeUnsetOption, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
-import { loggerFor, type Server, type ServerOptions, type ServerSettings } from "@quorate/server";
+import { loggerFor, type ServerOptions, type ServerSettings } from "@quorate/server";
 import { anyPort } from "./assembly/member-settings.ts";
 import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
 import { listenForInit, makeInitHandler } from "./init/init-listener.ts";
+import type { Server } from "./server.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
 export { peerAccess, peerAddress, standaloneToken } from "./assembly/member-settings.ts";

@@ -8,6 +8,7 @@ export { type Log, type LogFields, makeLogger, writerFor } from "./log/log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
 export { runDaemon } from "./run-daemon.ts";
+export type { Server } from "./server.ts";
 export { hasData, prepareDirectories } from "./settings/data-directory.ts";
 export { readSettings } from "./settings/settings.ts";
 export { startFailure } from "./start-failure.ts";

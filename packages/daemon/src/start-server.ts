@@ -2,7 +2,8 @@
  * `startServer` with complete settings, for tests. It loads the composition root on first use, so that importing the subpath does not.
  */
 
-import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+import type { ServerOptions, ServerSettings } from "@quorate/server";
+import type { Server } from "./server.ts";
 
 /**
  * Starts a server, and resolves when it serves clients. The members of a new cluster wait for each other, and a joining member waits

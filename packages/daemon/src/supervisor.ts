@@ -3,7 +3,8 @@
  */
 
 import { MemberError, type MemberOutcome } from "@quorate/member";
-import type { Server, ServerOptions } from "@quorate/server";
+import type { ServerOptions } from "@quorate/server";
+import type { Server } from "./server.ts";
 
 /** Why a server ends. */
 export type Ending = MemberOutcome | { readonly kind: "stopped" };

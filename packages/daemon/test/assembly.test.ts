@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
-import type { RegistryCaller } from "@quorate/server";
+import type { RegistryCaller } from "@quorate/registry-server";
 import { MemoryDisk } from "@quorate/storage";
 import { MemoryBackend } from "@quorate/store";
 import { assembleStoreMember } from "@quorate/store-member";

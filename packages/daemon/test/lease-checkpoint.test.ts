@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { test } from "node:test";
+import type { Server } from "@quorate/daemon";
 import { startServer } from "@quorate/daemon/start-server";
-import type { Server } from "@quorate/server";
 import { freePort, scratch, until } from "@quorate/testkit";
 import { settings } from "@quorate/testkit/fixtures/server/given";
 import { untilCurrent } from "../src/readiness.ts";

@@ -4,12 +4,13 @@
  */
 
 import type { Client, ClientOptions } from "@quorate/client";
+import type { Server } from "@quorate/daemon";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { DiskMember, MachineMember } from "@quorate/machine-member";
 import type { StartDiskSettings, StartMachineSettings } from "@quorate/machine-member/node";
 import type { Member } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
-import type { Server, ServerOptions } from "@quorate/server";
+import type { ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
 import type { JoinedCluster, JoinOptions } from "./join/join.ts";
@@ -33,6 +34,7 @@ export type {
   Singleton,
   StoredJobContext,
 } from "@quorate/client";
+export type { Server } from "@quorate/daemon";
 export { ClientError, type ClientErrorCode } from "@quorate/etcd-client/error";
 export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
 export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
@@ -41,7 +43,7 @@ export type { DiskMember, MachineMember, MachineSession } from "@quorate/machine
 export type { StartDiskSettings, StartMachineSettings } from "@quorate/machine-member/node";
 export type { Command, Member, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
 export type { StartSettings } from "@quorate/member/node";
-export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+export type { ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
 export type { ClusterStatus, JoinErrorCode, JoinedCluster, JoinOptions, ReplicaStatus } from "./join/join.ts";

@@ -5,7 +5,6 @@
 export { asServer } from "./consistent/consistent-namespaces.ts";
 export type { IdMode } from "./namespace-settings.ts";
 export { type QueryMetadata, RegistryApi, type RegistryCaller, registeredFrom } from "./registry-api.ts";
-export { type RegistryCall, type RegistryRouter, routeRegistry } from "./registry-handlers.ts";
 export {
   type JournaledHost,
   type JournaledHostDeps,

@@ -33,7 +33,7 @@ export type RegistryHostDeps = Pick<RegistrySeams, "clock" | "wallNow" | "random
   /** Default: those of the registry package. */
   readonly settings?: Pick<RegistrySettings, "timing" | "limits">;
   readonly onEvent: RegistryEventSink;
-  readonly metrics?: RegistryMeters;
+  readonly metrics?: RegistryMeters | undefined;
   /** The budget to which instances are charged. Default: none. */
   readonly budget?: MemoryBudget;
   /** The memory that instances may take even if the budget has less room. Default 0. */

@@ -3,16 +3,15 @@
  * the simulator's registry runs. It loads neither the HTTP routes nor the metrics.
  */
 
-import type { RegistryApi } from "@quorate/registry-server";
 import { type AdmissionCheck, Router } from "@quorate/rpc";
+import type { AccessRule } from "./auth/access-rule.ts";
 import { authSettingsDefault } from "./auth/auth-settings.ts";
 import { inlinePasswords } from "./auth/inline-passwords.ts";
 import { makeAdmissionCheck } from "./services/admission.ts";
 import { Callers } from "./services/callers.ts";
-import { ServerCore, type ServerCoreDeps } from "./services/core.ts";
+import { type BaseCore, ServerCore, type ServerCoreDeps } from "./services/core.ts";
 import { LeaderGuard } from "./services/leader-guard.ts";
 import { registerMaintenance } from "./services/maintenance.ts";
-import { registerRegistry } from "./services/registry.ts";
 
 export { toRpcError } from "./protocol/error-table.ts";
 
@@ -26,11 +25,13 @@ export type BaseServices = {
 /** Creates the services with the default settings. Clients use the maintenance service to learn whether a leader is known. */
 export function makeBaseServices(
   deps: Pick<ServerCoreDeps, "storeMember" | "clock" | "wallNow" | "random" | "fillRandom" | "clusterId">,
-  api: RegistryApi,
+  plugInRules: readonly AccessRule[],
+  register: (router: Router, core: BaseCore) => void,
 ): BaseServices {
   const core = new ServerCore({
     ...deps,
     auditSink: null,
+    plugInRules,
     passwords: inlinePasswords(deps.clock, deps.fillRandom),
     settings: {
       auth: authSettingsDefault,
@@ -42,7 +43,7 @@ export function makeBaseServices(
     },
   });
   const router = new Router();
-  registerRegistry(router, core, api);
+  register(router, core);
   registerMaintenance(router, core, new LeaderGuard(core));
   return { router, gatekeeper: makeAdmissionCheck(core), callers: new Callers(core) };
 }

@@ -1,14 +1,7 @@
 /**
- * The exports of `@quorate/server`: the server, its settings, and the types of its handlers.
+ * The exports of `@quorate/server`: the parts of a server, its settings, and what plug-ins and other front ends use.
  */
 
-export {
-  type IdMode,
-  type QueryMetadata,
-  RegistryApi,
-  type RegistryCaller,
-  registeredFrom,
-} from "@quorate/registry-server";
 export type {
   CallContext,
   CallTracer,
@@ -28,7 +21,8 @@ export {
   RpcServer,
   rpcLimitsDefault,
 } from "@quorate/rpc";
-export { type AuditRecord, auditLine } from "./auth/audit.ts";
+export { type AccessRule, row } from "./auth/access-rule.ts";
+export { type AuditFields, type AuditRecord, auditLine, shownText } from "./auth/audit.ts";
 export {
   type AuthSettings,
   authSettingsDefault,
@@ -48,22 +42,28 @@ export { type KeySource, parseKeys, readKeyFileText } from "./encryption/key-fil
 export { Keyring, type KeyStore, nodeKeyStore } from "./encryption/keyring.ts";
 export { type FillRandom } from "./encryption/value-cipher.ts";
 export { MemberHealth } from "./health/member-health.ts";
-export { ServerHttp } from "./http/server-http.ts";
+export { getRoutes, type HttpPlugIn, type HttpRoute } from "./http/http-route-table.ts";
+export { credentialsOf, ServerHttp } from "./http/server-http.ts";
+export { nodeInterfaceAddresses } from "./interface-addresses.ts";
 export { defaultMemoryBudgetBytes } from "./memory-limit.ts";
+export { heavyClients } from "./metrics/budget-metrics.ts";
+export { EventLoopDelay } from "./metrics/event-loop-delay.ts";
+export { type Instruments, repeat } from "./metrics/instruments.ts";
+export {
+  bucketsBy,
+  type Count,
+  combinations,
+  countsBy,
+  type Labels,
+  type MetricSet,
+  type Series,
+} from "./metrics/metric-set.ts";
 export { ConnectionDrain } from "./operator/connection-drain.ts";
 export { type NodesView, OperatorService, type StepDownView } from "./operator/operator-service.ts";
-export { etcdError, toRpcError } from "./protocol/error-table.ts";
-export { checkNetworks } from "./registry/probes/address-policy.ts";
-export {
-  HostAddresses,
-  type HostAddressSeams,
-  nodeInterfaceAddresses,
-} from "./registry/probes/host-addresses.ts";
-export { logRegistryEvents } from "./registry/registry-log.ts";
-export type { RegistryServerSettings } from "./registry/start-registry.ts";
-export { startRegistry } from "./registry/start-registry.ts";
+export { resourceLimits } from "./operator/resource-limits.ts";
+export type { PlugIn } from "./plug-in.ts";
+export { etcdError, rejectionError, toRpcError } from "./protocol/error-table.ts";
 export { LineLimit, logRpcEvents } from "./rpc-log.ts";
-export { Server, type ServerOptions, type Tracing } from "./server.ts";
 export {
   type Logger,
   type LogLevel,
@@ -72,12 +72,16 @@ export {
   type ServerLog,
   withFields,
 } from "./server-log.ts";
+export type { ServerOptions, Tracing } from "./server-options.ts";
 export { makeAdmissionCheck, outlivesIsolation } from "./services/admission.ts";
 export { type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
-export { ServerCore } from "./services/core.ts";
-export { registerAudited, registerServices } from "./services/register.ts";
-export { registerRegistry } from "./services/registry.ts";
+export { type BaseCore, ServerCore } from "./services/core.ts";
+export { makeKeyCaller } from "./services/key-caller.ts";
+export { LeaderGuard } from "./services/leader-guard.ts";
+export { statusErrorsOf } from "./services/maintenance.ts";
+export { issueDeadline } from "./services/precondition-header.ts";
+export { registerServices } from "./services/register.ts";
 export { clusterVersion, serverVersion } from "./services/version.ts";
-export type { InitialMember, ServerSettings, TlsSettings } from "./settings.ts";
+export type { InitialMember, RegistryServerSettings, ServerSettings, TlsSettings } from "./settings.ts";
 export { effectiveQuotaBytes, requestTimeoutMs } from "./settings.ts";
 export { Teardown } from "./teardown.ts";

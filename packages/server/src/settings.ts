@@ -10,7 +10,6 @@ import type { StoreMemberSettings } from "@quorate/store-member";
 import type { AuthSettings } from "./auth/auth-settings.ts";
 import type { BackupSettings } from "./backups/backups.ts";
 import type { ServerEncryption } from "./encryption/keyring.ts";
-import type { RegistryServerSettings } from "./registry/start-registry.ts";
 
 export type { TlsSettings };
 
@@ -21,6 +20,12 @@ export type InitialMember = { readonly name: string; readonly peerUrls: readonly
 export type HandedSettings = Required<
   Pick<StoreMemberSettings, "leaseReads" | "autoCompaction" | "corruptCheckMs" | "initialCorruptCheck">
 >;
+
+/** Settings of a server's service registry. */
+export type RegistryServerSettings = {
+  /** Networks (CIDR) that health checks may reach, besides the address that registered the instance. Default none. */
+  readonly checkNetworks: readonly string[];
+};
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
 export type ServerSettings = HandedSettings &

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { authService, kvService, watchService } from "@quorate/etcd-api";
+import { authService, kvService, registryService, watchService } from "@quorate/etcd-api";
 import { RateLimit } from "@quorate/rpc";
 import { authKit, loginAs } from "@quorate/testkit/fixtures/server/auth-kit";
 import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
@@ -30,7 +30,9 @@ describe("the audit log", () => {
   it("keeps the essential methods essential", async () => {
     const kit = await authKit();
     const essential = [...kit.server().router.all()].filter((route) => route.isEssential === true);
-    assert.deepEqual(new Set(essential.map((route) => route.method.path)), essentialPaths);
+    const { register, report, deregister, release } = registryService.methods;
+    const expected = [...essentialPaths, ...[register, report, deregister, release].map(({ path }) => path)];
+    assert.deepEqual(new Set(essential.map((route) => route.method.path)), new Set(expected));
   });
 
   it("records every administrative request with its outcome, and no other permitted request", async () => {

@@ -31,7 +31,6 @@ import { authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/a
 import { type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
 import { bytesOf } from "@quorate/testkit/text";
-import { accessRow } from "../src/auth/access-table.ts";
 import { toRpcError } from "../src/protocol/error-table.ts";
 import { create } from "./watch-messages.ts";
 
@@ -234,7 +233,7 @@ describe("access rules are enforced", () => {
       [],
     );
     assert.deepEqual(
-      all.filter(({ path }) => accessRow(path) === null).map(({ path }) => path),
+      all.filter(({ path }) => !kit.server().core.access.table.has(path)).map(({ path }) => path),
       [],
     );
   });

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { before, describe, test } from "node:test";
+import { dashboardRoutes } from "@quorate/dashboard/plug-in";
 import {
   encode,
   type Field,
@@ -35,7 +36,9 @@ import {
   urlCases,
 } from "@quorate/testkit/fixtures/server/growth-meter";
 import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
-import { httpRoutes } from "../src/http/http-route-table.ts";
+import { httpRoutes as ownRoutes } from "../src/http/http-route-table.ts";
+
+const httpRoutes = [...ownRoutes, ...dashboardRoutes];
 
 const timeout = isThorough ? 1_200_000 : 240_000;
 

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { request } from "node:http";
 import { connect } from "node:http2";
 import { describe, test } from "node:test";
+import type { Server } from "@quorate/daemon";
 import { watchService } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
@@ -17,7 +18,6 @@ import {
   startTestServer,
 } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { AuditRecord } from "../src/auth/audit.ts";
-import type { Server } from "../src/index.ts";
 import type { ServerSettings } from "../src/settings.ts";
 import { create } from "./watch-messages.ts";
 

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
+import { dashboardRoutes } from "@quorate/dashboard/plug-in";
 import { RpcCode } from "@quorate/rpc";
 import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
@@ -17,9 +18,11 @@ import {
 import { passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { accessRule } from "../src/auth/access-table.ts";
+import { AccessTable } from "../src/auth/access-table.ts";
 import { shownCommandLine } from "../src/http/debug-variables.ts";
-import { httpRoutes } from "../src/http/http-route-table.ts";
+import { httpRoutes as ownRoutes } from "../src/http/http-route-table.ts";
+
+const httpRoutes = [...ownRoutes, ...dashboardRoutes];
 
 const timeout = 60_000;
 const json = { "content-type": "application/json" };
@@ -197,9 +200,10 @@ describe("with one listed origin", () => {
     const client = new TestClient(guarded.url);
     closeLater(() => client.close());
     const malformed = frameOf(Buffer.alloc(20_000, 0xff));
+    const table = new AccessTable([]);
     for (const { path } of allMethods) {
       // A watch reports a missing user on its stream, for each request.
-      if (["public", "watch"].includes(accessRule(path).need)) continue;
+      if (["public", "watch"].includes(table.rule(path).need)) continue;
       assert.match((await client.send(path, malformed)).message, /user name is empty/, path);
       assert.equal(
         (await client.send(path, malformed, { token: "wrong" })).code,

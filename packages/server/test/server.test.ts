@@ -3,12 +3,12 @@ import { readdir, rm, symlink } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { describe, test } from "node:test";
+import type { Server } from "@quorate/daemon";
 import { kvService, leaseService, watchService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/testkit";
 import { answerOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import type { Server } from "../src/index.ts";
 
 const { put, range } = kvService.methods;
 const bytes = (text: string): Buffer => Buffer.from(text);

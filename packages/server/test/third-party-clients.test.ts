@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
+import type { Server } from "@quorate/daemon";
 import { kvService, leaseService, maintenanceService, watchService } from "@quorate/etcd-api";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { codecs, unary } from "@quorate/testkit/fixtures/server/grpc-js-calls";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { Etcd3 } from "etcd3";
-import type { Server } from "../src/index.ts";
 
 const { put, range } = kvService.methods;
 const bytes = (text: string): Buffer => Buffer.from(text);

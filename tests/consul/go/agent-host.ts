@@ -5,8 +5,8 @@ import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ConsulServer, jsonResponse, type Route } from "@quorate/consul";
+import type { Server } from "@quorate/daemon";
 import { startServer } from "@quorate/daemon/start-server";
-import type { Server } from "@quorate/server";
 import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import { hostVariable } from "./consul-program.ts";
 

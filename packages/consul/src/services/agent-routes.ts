@@ -5,7 +5,7 @@
 
 import { createHash } from "node:crypto";
 import type { Instance } from "@quorate/registry";
-import type { RegistryCaller } from "@quorate/server";
+import type { RegistryCaller } from "@quorate/registry-server";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";
 import { Fields } from "../http/fields.ts";

@@ -3,7 +3,8 @@
  */
 
 import type { Instance } from "@quorate/registry";
-import { type QueryMetadata, type RegistryCaller, RpcError } from "@quorate/server";
+import type { QueryMetadata, RegistryCaller } from "@quorate/registry-server";
+import { RpcError } from "@quorate/server";
 import type { Shape } from "../filter/filter.ts";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";

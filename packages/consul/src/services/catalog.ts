@@ -21,7 +21,7 @@ import {
   type RegistryNode,
   routableAddressOf,
 } from "@quorate/registry";
-import type { IdMode } from "@quorate/server";
+import type { IdMode } from "@quorate/registry-server";
 import { CatalogIndexes } from "./catalog-indexes.ts";
 import { ChangeNotifier } from "./change-notifier.ts";
 import { type CatalogNode, consulIdOf, findCheck, withoutAddress } from "./description.ts";

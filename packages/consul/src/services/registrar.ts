@@ -22,7 +22,8 @@ import {
   registrationOf,
   withFallbackId,
 } from "@quorate/registry";
-import { type RegistryApi, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
+import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
+import { RpcCode, RpcError } from "@quorate/server";
 import { badRequest, ConsulError } from "../http/response.ts";
 import type { CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import type { DefinedCheck } from "./check-definition.ts";

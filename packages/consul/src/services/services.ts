@@ -2,7 +2,7 @@
  * Assembles the part of Consul's API that is built on the service registry.
  */
 
-import type { RegistryCaller } from "@quorate/server";
+import type { RegistryCaller } from "@quorate/registry-server";
 import type { ConsulRequest } from "../http/request.ts";
 import type { Route } from "../http/routes.ts";
 import { agentRoutes } from "./agent-routes.ts";

@@ -1,121 +1,24 @@
 /**
- * The composition root: assembles a member, the registry, the services and the listeners into a server.
- *
- * The listeners open first, so that a port in use is detected before anything is written, and so that health checks get a response
- * while the members of a new cluster wait for each other. Calls wait until the member has caught up with the leader or, without a
- * quorum, has replayed its own log.
+ * The composition root: a server of the store (`store-server.ts`) with all its features. The registry, the dashboard and the metrics of
+ * machines and schedules are plug-ins. Consul's API has listeners of its own, and is a client of the running server.
  */
 
-import type { Archiver, MemberArchive } from "@quorate/archive";
 import type { MemoryBudget } from "@quorate/budget";
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
-import { pause } from "@quorate/foundation";
-import { type MemberClock, type Recovery, throwIfAborted, withStartSignal } from "@quorate/member";
-import type { Sockets } from "@quorate/member/node";
-import type { Random } from "@quorate/raft";
-import { Router, RpcCode, RpcError, type RpcSeams, RpcServer, rpcLimitsDefault } from "@quorate/rpc";
-import type { EarlyPorts } from "@quorate/rpc/early-ports";
-import {
-  type BackupEvent,
-  type BackupFiles,
-  Backups,
-  Callers,
-  ConnectionDrain,
-  checkNetworks,
-  clusterVersion,
-  effectiveQuotaBytes,
-  etcdError,
-  type FillRandom,
-  Keyring,
-  type KeyStore,
-  type Logger,
-  loggerFor,
-  logRegistryEvents,
-  logRpcEvents,
-  MemberHealth,
-  makeAdmissionCheck,
-  OperatorService,
-  outlivesIsolation,
-  type PasswordThread,
-  type RegistryServerSettings,
-  registerAudited,
-  registerRegistry,
-  registerServices,
-  Server,
-  ServerCore,
-  ServerHttp,
-  type ServerLine,
-  type ServerOptions,
-  type ServerSettings,
-  serverVersion,
-  startRegistry,
-  Teardown,
-  toRpcError,
-  untilRootExists,
-} from "@quorate/server";
-import type { Disk, Volume } from "@quorate/storage";
-import type { EncryptionSettings, StoreMember, StoreMemberSettings } from "@quorate/store-member";
+import { Dashboard } from "@quorate/dashboard/plug-in";
+import { withStartSignal } from "@quorate/member";
+import { checkNetworks } from "@quorate/registry-server/address-policy";
+import { RegistryPlugIn } from "@quorate/registry-server/plug-in";
+import { loggerFor, type ServerOptions, type ServerSettings } from "@quorate/server";
+import { MachineMetrics } from "../metrics/machine-metrics.ts";
+import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
+import { Server } from "../server.ts";
 import { makeBudget } from "./member-budget.ts";
-import { withRealPorts } from "./member-settings.ts";
-
-/** What the server attaches to its member. */
-export type MemberWiring = Pick<
-  StoreMemberSettings,
-  "tracer" | "onEvent" | "messageEvents" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
->;
-
-/** A running member, and the ID of its cluster. */
-export type StartedMember = { readonly storeMember: StoreMember; readonly clusterId: bigint };
+import type { ServerSeams } from "./server-seams.ts";
+import { assembleStoreServer, rpcSeams } from "./store-server.ts";
 
 /** A server's settings, and those of its Consul API and DNS, which are disabled by default. */
 export type AssemblySettings = ServerSettings & { readonly consul?: ConsulSettings | null };
-
-/** Everything through which a server reaches the outside. `node-server.ts` has the real seams, `simulation.ts` the others. */
-export type ServerSeams = {
-  readonly clock: MemberClock;
-  /** Milliseconds since 1970. */
-  readonly wallNow: () => number;
-  readonly random: Random;
-  /** The source of nonces, salts and session IDs. */
-  readonly fillRandom: FillRandom;
-  /** The sockets of client listeners and health checks. Null selects Node's, with TLS, and Node's timers for their timeouts. */
-  readonly simulatedSockets: Sockets | null;
-  /** Client ports that are already open. Default none. */
-  readonly earlyPorts?: EarlyPorts | null;
-  /** Returns the addresses of the host's network interfaces. */
-  readonly interfaceAddresses: () => readonly string[];
-  /** `cost` is bcrypt's. The server closes the result. */
-  readonly openPasswords: (cost: number) => PasswordThread;
-  readonly keyStore: KeyStore;
-  readonly backupFiles: BackupFiles;
-  /** The account of the volume that holds a path. */
-  readonly volumeOf: (path: string) => Volume;
-  /** Called only if Consul's API or DNS is enabled. */
-  readonly loadConsul: () => Promise<typeof ConsulServer>;
-  /** Called only if the settings have an archive. */
-  readonly openArchive?: (settings: ServerSettings, log: Logger) => Promise<MemberArchive>;
-  /** Whether metrics and the dashboard measure the process: CPU time, memory, event-loop delay, descriptors and free disk space. */
-  readonly measuresProcess: boolean;
-  /** Holds the registry's journal. */
-  readonly disk: Disk;
-  /** Starts the member on its transport, log and backend. The server owns the member from then on. */
-  readonly startMember: (
-    settings: ServerSettings,
-    wiring: MemberWiring,
-    recovery?: Recovery,
-  ) => Promise<StartedMember>;
-};
-
-/** The allowance for a message's framing around a request's data, as in etcd. */
-const messageOverheadBytes = 512 * 1024;
-/** A member that hears from no leader waits for this many election timeouts, then serves stale reads. */
-const electionsToWait = 10;
-/** How often the log says that a member is still catching up. */
-const catchUpLogEveryMs = 10_000;
-const leaseLogAfterMs = 3000;
-const leasePollMs = 20;
-
-const registryDefault: RegistryServerSettings = { checkNetworks: [] };
 
 /**
  * Starts a server on its seams, and resolves when it serves clients.
@@ -136,7 +39,7 @@ async function assembleWithConsul(
   options: ServerOptions,
   seams: ServerSeams,
 ): Promise<Server> {
-  checkNetworks((settings.registry ?? registryDefault).checkNetworks);
+  checkNetworks(settings.registry?.checkNetworks ?? []);
   const budget = makeBudget(settings, seams, loggerFor(options.log));
   if (consulSettings === null) return assemble(settings, options, seams, budget, null);
   if (seams.simulatedSockets !== null && (consulSettings.dns ?? null) !== null)
@@ -161,348 +64,24 @@ async function assemble(
   budget: MemoryBudget,
   consul: ConsulServer | null,
 ): Promise<Server> {
-  const { clock, wallNow, random, fillRandom, disk } = seams;
-  const router = new Router();
-  const log = loggerFor(options.log);
-  const emit = options.log === undefined ? () => undefined : logRpcEvents(options.log, () => clock.now());
-  const health = new MemberHealth();
-  const http = new ServerHttp(settings, seams, health, emit, options.recentLog);
-  const rpc = await RpcServer.startOn(rpcSeams(seams), {
-    urls: settings.listenClientUrls,
-    httpUrls: settings.listenClientHttpUrls ?? [],
-    metricsUrls: settings.listenMetricsUrls,
-    earlyPorts: seams.earlyPorts ?? null,
-    tls: settings.clientTls,
-    router,
-    http: (shared) => http.make(shared),
-    refusal: new RpcError(RpcCode.unavailable, "etcdserver: server is starting"),
-    limits: rpcLimits(settings),
-    budget,
-    toRpcError(error) {
-      const status = toRpcError(error);
-      // Clients give up on a corrupt cluster, but try another member when one has stopped.
-      return status === etcdError("corruptCluster") && health.isStoppingForRepair
-        ? etcdError("serverStopped")
-        : status;
-    },
-    observer: http.calls,
-    tracer: options.tracing?.calls ?? null,
-    onEvent: emit,
-  }).catch((error: unknown) => {
-    http.close();
-    throw error;
+  const { clock, disk, interfaceAddresses, simulatedSockets: sockets } = seams;
+  const registry = new RegistryPlugIn({
+    ...{ clock, disk, sockets, interfaceAddresses, budget },
+    bytesMin: options.registryBytesMin ?? 0,
+    log: options.log,
   });
-  const teardown = new Teardown();
-  teardown.add(() => http.close());
+  const schedules = new ScheduleMetrics(() => clock.now());
+  const prefixOf = (): string | undefined => [...schedules.prefixes][0];
+  const dashboard = new Dashboard(seams, { isEnabled: settings.dashboard !== false, prefixOf });
+  const plugIns = [registry, dashboard, new MachineMetrics(prefixOf), schedules];
+  const storeServer = await assembleStoreServer(settings, options, seams, budget, plugIns);
   try {
-    http.attach(rpc);
-    const keyring = await openKeyring(settings, log, seams);
-    teardown.add(() => keyring?.close());
-    const advertiseClientUrls = withRealPorts(
-      settings.advertiseClientUrls,
-      settings.listenClientUrls,
-      rpc.urls,
-    );
-    const archive =
-      (settings.archive ?? null) === null ? undefined : await seams.openArchive?.(settings, log);
-    const { storeMember, clusterId } = await seams.startMember(
-      { ...settings, advertiseClientUrls },
-      { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares },
-      archive?.recovery,
-    );
-    teardown.add(() => storeMember.stop());
-    const archiver = archive?.attach(storeMember, clusterId) ?? null;
-    http.archive = archiver;
-    health.archive = archiver;
-    options.onMember?.(storeMember.member);
-    keyring?.attach(storeMember);
-    if (archiver !== null)
-      await Promise.all([archiver.rejectSupersededRestore(), archiver.rejectPlainText()]);
-    const core = new ServerCore({
-      storeMember,
-      settings,
-      clock,
-      wallNow,
-      random,
-      clusterId,
-      fillRandom,
-      passwords: seams.openPasswords(settings.auth.bcryptCost),
-      auditSink: options.onAudit ?? null,
-      budget,
-    });
-    teardown.add(() => core.login.close());
-    http.member.attach(storeMember, {
-      memberId: storeMember.member.id,
-      version: serverVersion,
-      clusterVersion,
-      quotaBytes: effectiveQuotaBytes(settings),
-      initialCorruptCheck: settings.initialCorruptCheck,
-    });
-    const registry = await startRegistry({
-      storeMember,
-      budget,
-      bytesMin: options.registryBytesMin ?? 0,
-      clock,
-      wallNow,
-      random,
-      disk,
-      dataDir: settings.dataDir,
-      settings: settings.registry ?? registryDefault,
-      sockets: seams.simulatedSockets,
-      interfaceAddresses: seams.interfaceAddresses,
-      onEvent:
-        options.log === undefined
-          ? () => undefined
-          : logRegistryEvents(log, (id) => storeMember.member.isLeaving(id)),
-      metrics: http.registry,
-      log,
-    });
-    teardown.add(() => registry.stop());
-    core.registryBackup = registry.backup;
-    core.archive = archiver;
-    archiver?.start({ version: registry.version, read: registry.backup });
-    teardown.add(() => archiver?.stop());
-    registry.api.node.expectFollowers();
-    registerServices(router, core);
-    registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
-    await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
-    if (archiver !== null) await untilLeased(archiver, storeMember, { clock, log, health }, options);
-    const { rootPassword } = settings;
-    if (rootPassword !== undefined)
-      await untilRootExists({ storeMember, login: core.login, clock, log }, rootPassword, options.signal);
-    health.attach(storeMember, core.requestTimeoutMs);
-    rpc.open(makeAdmissionCheck(core));
-    // Followers can connect only now.
-    registry.api.node.expectFollowers();
-    core.login.prepare();
-    const callers = new Callers(core, log);
-    http.dashboard.attach(core, callers);
-    http.machines.store = storeMember.store;
-    http.admitBy(
-      callers,
-      new OperatorService(
-        storeMember.member,
-        settings.peerTls !== null,
-        (revision) => storeMember.sha256(revision),
-        new ConnectionDrain(storeMember, rpc, clock),
-        () => storeMember.store.encryption?.resealings ?? 0,
-      ),
-      storeMember.member,
-    );
-    storeMember.member.subscribe(({ source, event }) => {
-      if (source !== "member" || event.kind !== "isolated" || !event.on) return;
-      // An event listener must not call the member.
-      clock.defer(() => rpc.endStreams(etcdError("noLeader"), outlivesIsolation));
-    });
-    const backups = startBackups(settings, core, seams, http, log);
-    teardown.add(() => backups?.stop());
-    const peerScheme = settings.peerTls === null ? "http" : "https";
-    const server = new Server(
-      {
-        rpc,
-        budget,
-        peerScheme,
-        health,
-        callers,
-        registry,
-        keyring,
-        consul,
-        teardown,
-        schedules: http.schedules,
-        endRecordings: () => http.endRecordings(),
-        flushArchive: () => archiver?.flush(),
-      },
-      storeMember,
-    );
+    const server = new Server({ ...storeServer, registry: registry.api, schedules, consul });
     await consul?.open(server);
     options.init?.noteServing();
     return server;
   } catch (error) {
-    await rpc.stop(0, etcdError("serverStopped"));
-    // The reason for the failed start matters more than a failure to clean up after it.
-    await teardown.run().catch(() => undefined);
+    await storeServer.abort();
     throw error;
   }
-}
-
-function rpcSeams({ simulatedSockets: sockets, clock, wallNow }: ServerSeams): RpcSeams | null {
-  if (sockets === null) return null;
-  const defer = (callback: () => void): void => clock.defer(callback);
-  const setTimer = (callback: () => void, delayMs: number) => clock.setTimer(callback, delayMs);
-  return { sockets, clock: { now: () => clock.now(), wallNow, setTimer, defer, afterTask: defer } };
-}
-
-function memberWiring(
-  settings: ServerSettings,
-  { log, onEvent, messageEvents = true, onStoreEvent, tracing, signal }: ServerOptions,
-  { http, health, keyring }: { http: ServerHttp; health: MemberHealth; keyring: Keyring | null },
-): MemberWiring {
-  return {
-    ...(tracing === undefined ? {} : { tracer: tracing.member }),
-    onEvent: (event) => {
-      health.note(event);
-      http.member.note(event);
-      http.dashboard.note(event);
-      onEvent?.(event);
-    },
-    messageEvents,
-    onStoreEvent: (event) => {
-      http.member.store.noteEvent(event);
-      onStoreEvent?.(event);
-    },
-    onWork: http.member.store.noteWork,
-    signal,
-    ...(keyring === null ? {} : { encryption: memberEncryption(settings, keyring, loggerFor(log)) }),
-  };
-}
-
-function startBackups(
-  { backups, name }: ServerSettings,
-  { storeMember, registryBackup }: ServerCore,
-  { clock, wallNow, volumeOf, backupFiles: files }: ServerSeams,
-  http: ServerHttp,
-  log: Logger,
-): Backups | null {
-  if (backups === undefined || backups === null) return null;
-  return new Backups(backups, {
-    ...{ name, clock, wallNow, files },
-    volume: () => volumeOf(backups.dir),
-    usedBytes: () => storeMember.store.usedBytes(),
-    read: (signal) => storeMember.snapshot(signal, "maintenance"),
-    readRegistry: registryBackup,
-    onEvent(event) {
-      http.backups.note(event);
-      log(...lineOf(event));
-    },
-  });
-}
-
-function lineOf(event: BackupEvent): ServerLine {
-  if (event.kind === "backup-made") {
-    const { path, bytes, revision, keys, durationMs, removed } = event;
-    return [
-      "backup-saved",
-      "saved a backup",
-      { path, bytes, revision, keys, durationMs: Math.round(durationMs), removed },
-    ];
-  }
-  const { dir, message, retryMs } = event;
-  return ["backup-failed", `a backup failed: ${message}`, { dir, retryMs, error: message }];
-}
-
-async function openKeyring(
-  { encryption }: ServerSettings,
-  log: Logger,
-  seams: ServerSeams,
-): Promise<Keyring | null> {
-  return encryption === undefined ? null : Keyring.open(encryption.source, log, seams);
-}
-
-function memberEncryption(
-  { encryption }: ServerSettings,
-  { cipher }: Keyring,
-  log: Logger,
-): EncryptionSettings {
-  return {
-    keys: cipher,
-    prefixes: (encryption?.prefixes ?? []).map((prefix) => new TextEncoder().encode(prefix)),
-    onNotice: (text) => log("encryption-blocked", text, { error: text }),
-  };
-}
-
-/**
- * Resolves when the member may serve clients: see `Member.ready`.
- * @throws StoreError if it lacks an encryption key that the cluster uses; MemberError `aborted`, `timeout`
- */
-async function catchUp(
-  storeMember: StoreMember,
-  clock: MemberClock,
-  quorumWaitMs: number,
-  log: Logger,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const { member } = storeMember;
-  const activity = (): string => (member.lead === 0 ? "waiting for a leader" : "catching up with the leader");
-  const logProgress = (): void => {
-    const { appliedIndex, commitIndex } = member;
-    log("not-ready", `not serving clients yet: ${activity()}`, { appliedIndex, commitIndex });
-    cancelProgress = clock.setTimer(logProgress, catchUpLogEveryMs);
-  };
-  let cancelProgress = clock.setTimer(logProgress, catchUpLogEveryMs);
-  const { promise: aborted, resolve } = Promise.withResolvers<void>();
-  const abort = (): void => resolve();
-  signal?.addEventListener("abort", abort);
-  const untilReady = async (): Promise<void> => {
-    const hasLeader = await leaderKnown(storeMember, clock, quorumWaitMs);
-    await storeMember.encryption.checkAgainstLeader();
-    await member.ready({ quorumWaitMs: hasLeader ? quorumWaitMs : 0 });
-  };
-  try {
-    if (signal?.aborted !== true) await Promise.race([untilReady(), aborted, member.failed]);
-    throwIfAborted(signal, activity());
-  } finally {
-    cancelProgress();
-    signal?.removeEventListener("abort", abort);
-  }
-}
-
-/**
- * With automatic recovery, a cluster that has a leader serves only under a lease on its archive. A supervisor waits for readiness itself,
- * so under one, a member with wrong settings completes its start, and can report them in its status.
- * @throws MemberError `aborted`, `timeout`
- */
-async function untilLeased(
-  archiver: Archiver,
-  { member }: StoreMember,
-  { clock, log, health }: { clock: MemberClock; log: Logger; health: MemberHealth },
-  { onMember, signal = new AbortController().signal }: ServerOptions,
-): Promise<void> {
-  let logAtMs = clock.now() + leaseLogAfterMs;
-  const isSupervised = onMember !== undefined;
-  const mustWait = (): boolean => (archiver.hasWrongSettings ? !isSupervised : member.lead !== 0);
-  while (!archiver.isServing && mustWait() && member.isRunning) {
-    health.noteLeaseWait();
-    const { problem, settingsProblem } = archiver;
-    const remedy =
-      problem === null || settingsProblem !== null || member.isLeader
-        ? ""
-        : ". If only the running members have wrong settings, stop them, and this one takes over";
-    const reason = `waiting for the lease on the archive: ${problem ?? "its first snapshot is being uploaded"}${remedy}`;
-    throwIfAborted(signal, reason);
-    if (clock.now() >= logAtMs) {
-      log("join-waiting", reason, { error: reason });
-      logAtMs += catchUpLogEveryMs;
-    }
-    await pause(clock, leasePollMs, signal);
-  }
-}
-
-/** Resolves to true when a leader is known, and to false if none is known within the limit. */
-async function leaderKnown({ member }: StoreMember, clock: MemberClock, limitMs: number): Promise<boolean> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const unsubscribe = member.subscribe(({ source, event }) => {
-    if (source === "member" && event.kind === "leader-changed" && event.lead !== 0) resolve();
-  });
-  const cancel = clock.setTimer(resolve, limitMs);
-  // An isolated member will not learn of a leader.
-  if (member.lead === 0 && !member.isIsolated) await promise;
-  cancel();
-  unsubscribe();
-  return member.lead !== 0;
-}
-
-function rpcLimits(settings: ServerSettings) {
-  const messageBytesMax = settings.requestBytesMax + messageOverheadBytes;
-  return {
-    messageBytesMax,
-    // Base64 encodes three bytes as four.
-    gatewayBodyBytesMax: Math.ceil((messageBytesMax * 4) / 3) + messageOverheadBytes,
-    streamsPerConnectionMax: Math.min(
-      settings.concurrentStreamsMax,
-      rpcLimitsDefault.streamsPerConnectionMax,
-    ),
-    keepaliveMinMs: settings.keepaliveMinMs,
-    keepaliveIntervalMs: settings.keepaliveIntervalMs,
-    keepaliveTimeoutMs: settings.keepaliveTimeoutMs,
-  };
 }

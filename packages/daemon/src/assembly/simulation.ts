@@ -17,26 +17,26 @@ import {
   type KeySource,
   type KeyStore,
   parseKeys,
-  type Server,
   type ServerOptions,
 } from "@quorate/server";
 import { type Disk, DiskError, type HostDisk, Volume } from "@quorate/storage";
 import { SnapshotFile, type StartStoreSettings, type StoreHost } from "@quorate/store-member/node";
-import { type AssemblySettings, assembleServer, type ServerSeams } from "./assemble-server.ts";
-import { startMemberOn } from "./node-server.ts";
+import type { Server } from "../server.ts";
+import { type AssemblySettings, assembleServer } from "./assemble-server.ts";
+import { startMemberOn } from "./node-seams.ts";
 import { openArchiveOn } from "./server-archive.ts";
+import type { ServerSeams } from "./server-seams.ts";
 
 export { InitHandler, type InitReport } from "@quorate/member";
-export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+export type { ServerOptions, ServerSettings } from "@quorate/server";
+export type { Server } from "../server.ts";
 export { defaultServerSettings } from "../settings/settings.ts";
 export { supervise } from "../supervisor.ts";
 export {
   type AssemblySettings,
   assembleServer,
-  type MemberWiring,
-  type ServerSeams,
-  type StartedMember,
 } from "./assemble-server.ts";
+export type { MemberWiring, ServerSeams, StartedMember } from "./server-seams.ts";
 
 /** What a simulation provides for one incarnation of a server. */
 export type SimulatedHost = Pick<ServerSeams, "clock" | "wallNow" | "random" | "startMember"> & {

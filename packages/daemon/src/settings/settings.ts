@@ -5,7 +5,8 @@
 import { memoryBudgetBytesMin } from "@quorate/budget";
 import type { ConsulSettings } from "@quorate/consul";
 import { parseDurationMs } from "@quorate/foundation";
-import { checkNetworks, type InitialMember, type ServerSettings } from "@quorate/server";
+import { checkNetworks } from "@quorate/registry-server/address-policy";
+import type { InitialMember, ServerSettings } from "@quorate/server";
 import type { TimeServer } from "../clock-check.ts";
 import type { Assignment, Assignments, Given, Notice } from "../config/assignment.ts";
 import type { Environment } from "../config/environment.ts";

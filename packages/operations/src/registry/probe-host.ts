@@ -4,7 +4,7 @@
 
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { CheckRunner, ProberSettings } from "@quorate/server/prober";
+import type { CheckRunner, ProberSettings } from "@quorate/registry-server/prober";
 
 /** Probes and clocks for a registry operation. @internal */
 export type ProbeHost = {
@@ -34,7 +34,8 @@ const udpRounds = 4;
 
 const nodeHost: ProbeHost = {
   // Loaded lazily, to keep start-up fast.
-  loadCheckRunner: async (settings) => (await import("@quorate/server/prober")).makeCheckRunner(settings),
+  loadCheckRunner: async (settings) =>
+    (await import("@quorate/registry-server/prober")).makeCheckRunner(settings),
   refusesUdp,
   sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
   now: () => performance.now(),

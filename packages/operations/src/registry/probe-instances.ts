@@ -10,7 +10,7 @@ import { once } from "node:events";
 import type { RegistryCheck } from "@quorate/etcd-api";
 import { isLoopback } from "@quorate/foundation/loopback";
 import type { Probe } from "@quorate/registry";
-import type { CheckResult } from "@quorate/server/prober";
+import type { CheckResult } from "@quorate/registry-server/prober";
 import { checkInteger, type OperationOptions } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { addressOf, type ShownInstance } from "./instances.ts";

@@ -75,8 +75,10 @@ export class Router {
   duplex<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     handle: DuplexHandler<Request, Response>,
+    options: RouteOptions = {},
   ): void {
     this.add({
+      ...options,
       kind: "duplex",
       method: method as unknown as Method,
       handle: handle as unknown as DuplexHandler<object, object>,

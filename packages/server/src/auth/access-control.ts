@@ -15,12 +15,13 @@ import { RpcError } from "@quorate/rpc";
 import type { AuthEvent, AuthRejectionCode, AuthView } from "@quorate/store";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type AccessRule, countsRevision } from "./access-rule.ts";
-import { accessRule, changesCluster, usesLocalUsers } from "./access-table.ts";
+import { type AccessTable, changesCluster } from "./access-table.ts";
 import type { Authenticator } from "./authenticator.ts";
 
 /** The dependencies of {@link AccessControl}. */
 export type AccessControlDeps = {
   readonly view: AuthView;
+  readonly table: AccessTable;
   readonly authenticator: Authenticator;
   /** Resolves when everything acknowledged before is applied here. */
   readonly confirm: () => Promise<unknown>;
@@ -41,12 +42,14 @@ const leasesPerStep = 256;
 /** Admits or rejects requests. */
 export class AccessControl {
   readonly view: AuthView;
+  readonly table: AccessTable;
   private readonly deps: AccessControlDeps;
   private readonly listeners = new Set<() => void>();
   private changes = 0;
 
   constructor(deps: AccessControlDeps) {
     this.view = deps.view;
+    this.table = deps.table;
     this.deps = deps;
   }
 
@@ -65,10 +68,10 @@ export class AccessControl {
       throw etcdError("tooManyRequests");
     // That of a stream's previous message.
     context.refusal = null;
-    if (this.view.enabled) return this.admitUser(accessRule(path), request, context);
+    if (this.view.enabled) return this.admitUser(this.table.rule(path), request, context);
     if (!changesCluster(path) || this.deps.role() !== "follower") return;
     // Authentication may have just been enabled.
-    return this.confirmUsers(false).then(() => this.recheck(accessRule(path), request, context, null));
+    return this.confirmUsers(false).then(() => this.recheck(this.table.rule(path), request, context, null));
   }
 
   /**
@@ -163,7 +166,7 @@ export class AccessControl {
    * @throws RpcError
    */
   async hasChanged(context: CallContext, used: Identity | null): Promise<boolean> {
-    const rule = accessRule(context.path);
+    const rule = this.table.rule(context.path);
     context.identity = context.identity === null ? await this.identify(rule, context) : this.current(context);
     return context.identity !== used;
   }
@@ -250,7 +253,7 @@ export class AccessControl {
     const code = this.judge(rule, request, context, identity);
     if (code === null && !rule.isLocal) return;
     let confirmed: Promise<unknown>;
-    if (!usesLocalUsers(context)) confirmed = this.deps.confirm();
+    if (!this.table.usesLocalUsers(context)) confirmed = this.deps.confirm();
     else confirmed = code === null ? this.confirmUsers(false) : this.deps.catchUp();
     // A user's other requests fail for lack of a quorum, which is retried, and not for a permission that may have been granted.
     if (code !== null && (identity === null || rule.isLocal))

@@ -1,5 +1,5 @@
 /**
- * The type of a method's access rule. The rules themselves are in `access-table.ts`.
+ * The type of a method's access rule. The server's own rules are in `access-table.ts`.
  */
 
 import type { Method } from "@quorate/etcd-api";
@@ -26,6 +26,11 @@ export type AccessRule = {
   readonly judge: (view: AuthView, principal: Principal | null, request: object) => AuthRejectionCode | null;
   /** Whether the request is privileged and the store never checks it, so that outdated users must not allow it. */
   readonly isLocal: boolean;
+  /**
+   * Whether the method serves without a quorum, also on a learner and on an isolated member. A request may then carry a password, which
+   * is checked against this member's copy of the users.
+   */
+  readonly isQuorumFree: boolean;
   /** Whether the request is audited even when it is allowed. */
   readonly isAdministrative: (request: object) => boolean;
   readonly describe: (request: object) => AuditFields;
@@ -79,6 +84,7 @@ export function row<Request extends object, Response extends object>(
     need,
     judge: judge as AccessRule["judge"],
     isLocal,
+    isQuorumFree: false,
     isAdministrative: typeof admin === "function" ? (request) => admin(request as Request) : () => admin,
     describe: (request) => describe?.(request as Request) ?? {},
   };
@@ -91,6 +97,7 @@ export function closedRow(path: string): AccessRule {
     need: "root",
     judge: usualJudges.root,
     isLocal: true,
+    isQuorumFree: false,
     isAdministrative: () => true,
     describe: () => ({}),
   };

@@ -1,6 +1,6 @@
 /**
- * The access rule of every method of every service. A method without a row requires root, so an omission fails
- * closed.
+ * The access rule of every method of the server's own services, and the table that adds those of plug-ins. A method
+ * without a row requires root, so an omission fails closed.
  *
  * The rules follow newer etcd (3.5.32, 3.6.13) where older versions admitted any client: compaction, alarms,
  * leadership transfer, leases, the member list and member status.
@@ -21,7 +21,6 @@ import {
   leaseService,
   lockService,
   maintenanceService,
-  registryService,
   watchService,
 } from "@quorate/etcd-api";
 import type { CallContext } from "@quorate/rpc";
@@ -211,37 +210,10 @@ const outsideRow: AccessRule = {
   need: "contest",
   judge: (view, principal) => view.authorizeUser(principal),
   isLocal: false,
+  isQuorumFree: false,
   isAdministrative: () => false,
   describe: (request) => ({ request: shownText((request as { readonly what: string }).what) }),
 };
-
-const registry = registryService.methods;
-const registered = ({ registration }: etcd.RegisterRequest): AuditFields =>
-  registration === null
-    ? {}
-    : { service: shownText(registration.service), instance: shownText(registration.id) };
-const instanceName = ({ id }: { readonly id: string }): AuditFields => ({ instance: shownText(id) });
-
-/** Any user is admitted. The handlers check key permissions for each instance. */
-const registryRows = [
-  row(registry.register, "contest", { describe: registered }),
-  row(registry.deregister, "contest", { describe: instanceName }),
-  row(registry.report, "contest", { describe: instanceName }),
-  row(registry.drain, "contest", { describe: instanceName }),
-  row(registry.setMaintenance, "contest", { describe: instanceName }),
-  row(registry.listServices, "contest"),
-  row(registry.listInstances, "contest"),
-  row(registry.follow, "contest"),
-  row(registry.compare, "contest"),
-  row(registry.listNamespaces, "user"),
-  row(registry.release, "root", {
-    isLocal: true,
-    describe: ({ service }) => ({ service: shownText(service) }),
-  }),
-  row(registry.setNamespace, "root", {
-    describe: ({ name, mode }) => ({ namespace: shownText(name), mode }),
-  }),
-];
 
 const encryption = encryptionService.methods;
 
@@ -262,31 +234,18 @@ const encryptionRows = [
 
 const healthRows = [row(healthService.methods.check, "public"), row(healthService.methods.watch, "public")];
 
-const rules: ReadonlyMap<string, AccessRule> = new Map(
-  [
-    ...keyRows,
-    ...leaseRows,
-    ...queueRows,
-    ...clusterRows,
-    ...maintenanceRows,
-    ...authRows,
-    ...registryRows,
-    ...encryptionRows,
-    row(archiveService.methods.wait, "user"),
-    ...healthRows,
-    outsideRow,
-  ].map((rule) => [rule.path, rule]),
-);
-
-/** The row of a method; null if it has none. */
-export function accessRow(path: string): AccessRule | null {
-  return rules.get(path) ?? null;
-}
-
-/** Returns a method's row, or a rule that requires root if it has none. */
-export function accessRule(path: string): AccessRule {
-  return rules.get(path) ?? closedRow(path);
-}
+const ownRows = [
+  ...keyRows,
+  ...leaseRows,
+  ...queueRows,
+  ...clusterRows,
+  ...maintenanceRows,
+  ...authRows,
+  ...encryptionRows,
+  row(archiveService.methods.wait, "user"),
+  ...healthRows,
+  outsideRow,
+];
 
 const clusterChanges: ReadonlySet<string> = new Set(
   [...clusterRows.filter(({ isLocal }) => isLocal), maintenance.moveLeader].map(({ path }) => path),
@@ -297,13 +256,30 @@ export function changesCluster(path: string): boolean {
   return clusterChanges.has(path);
 }
 
-/** The metadata by which `Callers` marks a request of another API as a registry request. */
-export const outsideRegistryMark = "registry";
+/** The metadata by which `Callers` marks a request of another API as one that is served without a quorum. */
+export const quorumFreeMark = "quorum-free";
 
-const registryPaths: ReadonlySet<string> = new Set(registryRows.map(({ path }) => path));
+/** The access rules of one server. */
+export class AccessTable {
+  private readonly rules: ReadonlyMap<string, AccessRule>;
 
-/** Whether a request is for the registry, and is therefore checked against this member's copy of the users if there is no quorum. */
-export function usesLocalUsers(context: CallContext): boolean {
-  const { path } = context;
-  return registryPaths.has(path) || (path === outsidePath && context.metadata(outsideRegistryMark) !== null);
+  constructor(plugInRules: readonly AccessRule[]) {
+    this.rules = new Map([...plugInRules, ...ownRows].map((rule) => [rule.path, rule]));
+  }
+
+  /** Whether a method has a row. */
+  has(path: string): boolean {
+    return this.rules.has(path);
+  }
+
+  /** Returns a method's row, or a rule that requires root if it has none. */
+  rule(path: string): AccessRule {
+    return this.rules.get(path) ?? closedRow(path);
+  }
+
+  /** Whether a request is checked against this member's copy of the users if there is no quorum. */
+  usesLocalUsers(context: CallContext): boolean {
+    const { path } = context;
+    return path === outsidePath ? context.metadata(quorumFreeMark) !== null : this.rule(path).isQuorumFree;
+  }
 }

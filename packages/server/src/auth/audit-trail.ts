@@ -9,7 +9,7 @@ import { authService } from "@quorate/etcd-api";
 import type { CallContext, ResponseSink, Route } from "@quorate/rpc";
 import { RpcCode, type RpcError } from "@quorate/rpc";
 import { etcdError, toRpcError } from "../protocol/error-table.ts";
-import { accessRule } from "./access-table.ts";
+import type { AccessTable } from "./access-table.ts";
 import { type AuditOutcome, type AuditSink, traceIdOf } from "./audit.ts";
 
 /**
@@ -25,9 +25,11 @@ const denials: ReadonlySet<RpcError> = new Set([
 /** Writes audit records for requests. */
 export class AuditTrail {
   private readonly sink: AuditSink | null;
+  private readonly table: AccessTable;
 
   /** A null sink disables auditing. */
-  constructor(sink: AuditSink | null) {
+  constructor(sink: AuditSink | null, table: AccessTable) {
+    this.table = table;
     this.sink = sink;
   }
 
@@ -125,14 +127,14 @@ export class AuditTrail {
   }
 
   private succeeded(request: object, context: CallContext): void {
-    if (accessRule(context.path).isAdministrative(request)) this.write("admin", request, context, "ok");
+    if (this.table.rule(context.path).isAdministrative(request)) this.write("admin", request, context, "ok");
   }
 
   private failed(request: object, context: CallContext, error: unknown): void {
     const status = toRpcError(error);
     if (isDenial(status) || isThrottledLogin(context, status))
       this.write("denied", request, context, outcomeOf(status));
-    else if (accessRule(context.path).isAdministrative(request))
+    else if (this.table.rule(context.path).isAdministrative(request))
       this.write("admin", request, context, outcomeOf(status));
   }
 
@@ -149,7 +151,7 @@ export class AuditTrail {
       by: identity?.by ?? null,
       certificate: certificateName,
       method: context.path.replace(/^\//, ""),
-      what: accessRule(context.path).describe(request),
+      what: this.table.rule(context.path).describe(request),
       outcome,
       peer: context.peer,
       via: context.via,

@@ -8,7 +8,7 @@
 import type { CallContext, Identity, IdentityProof } from "@quorate/rpc";
 import type { AuthEvent, AuthView } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
-import { credentialsOf, type PasswordLogins } from "./password-logins.ts";
+import type { PasswordLogins } from "./password-logins.ts";
 import { passwordMarkOf, type SignedTokens, type VerifiedClaims } from "./signed-tokens.ts";
 import { nameOf, readSimpleToken, type SimpleTokens } from "./simple-tokens.ts";
 
@@ -48,7 +48,7 @@ export class Authenticator {
     version: number,
     countsRevision: boolean,
   ): Identity | null | Promise<Identity | null> {
-    const credentials = credentialsOf(context);
+    const credentials = this.deps.passwords.credentialsOf(context);
     if (credentials !== null)
       return this.deps.passwords.verify(credentials, context, (user) =>
         this.identity(user, "password", version),

@@ -8,6 +8,8 @@ import type { StoreMember } from "@quorate/store-member";
 import type { FillRandom } from "../encryption/value-cipher.ts";
 import type { ServerSettings } from "../settings.ts";
 import { AccessControl } from "./access-control.ts";
+import type { AccessRule } from "./access-rule.ts";
+import { AccessTable } from "./access-table.ts";
 import type { AuditSink } from "./audit.ts";
 import { AuditTrail } from "./audit-trail.ts";
 import { Authenticator } from "./authenticator.ts";
@@ -28,6 +30,7 @@ export type AuthBase = {
   readonly fillRandom: FillRandom;
   readonly passwords: PasswordThread;
   readonly auditSink: AuditSink | null;
+  readonly plugInRules: readonly AccessRule[];
 };
 
 /** The authentication components that handlers use. */
@@ -38,7 +41,7 @@ export type AuthServices = {
   readonly logout: LogoutService;
 };
 
-/** How long a registry request waits for this member to learn the newest users: it may have just lost its quorum. */
+/** How long a request that needs no quorum waits for this member to learn the newest users: it may have just lost its quorum. */
 const catchUpMs = 500;
 
 /** Creates the components and subscribes them to changes of users and roles. */
@@ -55,12 +58,14 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
   const catchUp = async (): Promise<void> => {
     if (member.lead !== 0) await storeMember.confirm({ timeoutMs: catchUpMs }).catch(() => undefined);
   };
+  const table = new AccessTable(base.plugInRules);
   const authenticator = new Authenticator({
     view: auth.view,
     appliedIndex: () => member.appliedIndex,
     confirm,
     passwords: new PasswordLogins({
       view: auth.view,
+      table,
       login,
       confirm,
       catchUp,
@@ -71,6 +76,7 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
   });
   const access = new AccessControl({
     view: auth.view,
+    table,
     authenticator,
     confirm,
     catchUp,
@@ -93,5 +99,5 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
     clock,
     wallNow: base.wallNow,
   });
-  return { access, audit: new AuditTrail(base.auditSink), login, logout };
+  return { access, audit: new AuditTrail(base.auditSink, table), login, logout };
 }

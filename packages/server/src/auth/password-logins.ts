@@ -11,12 +11,13 @@ import { createHmac } from "node:crypto";
 import type { CallContext } from "@quorate/rpc";
 import type { AuthView } from "@quorate/store";
 import type { FillRandom } from "../encryption/value-cipher.ts";
-import { outsidePath, usesLocalUsers } from "./access-table.ts";
+import { type AccessTable, outsidePath } from "./access-table.ts";
 import type { LoginService } from "./login-service.ts";
 
 /** The dependencies of {@link PasswordLogins}. */
 export type PasswordLoginsDeps = {
   readonly view: AuthView;
+  readonly table: AccessTable;
   readonly fillRandom: FillRandom;
   readonly login: Pick<LoginService, "recognize">;
   /** Resolves when everything acknowledged before is applied here. */
@@ -27,15 +28,6 @@ export type PasswordLoginsDeps = {
 
 /** Passwords that are remembered. */
 const loginsMax = 10_000;
-
-/** The `name:password` of a request, from `authorization: Basic …`; null: it has none, or its API takes only tokens. */
-export function credentialsOf(context: CallContext): string | null {
-  // A browser may add this header automatically to a request that another site makes to the gateway.
-  if (context.via === "gateway" || !(context.path === outsidePath || usesLocalUsers(context))) return null;
-  const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
-  const credentials = Buffer.from(encoded ?? "", "base64").toString();
-  return credentials.includes(":") ? credentials : null;
-}
 
 /** Splits `name:password`; the name has no colon. */
 export function splitCredentials(credentials: string): readonly [string, string] {
@@ -59,6 +51,19 @@ export class PasswordLogins {
     this.key = deps.fillRandom(new Uint8Array(32));
   }
 
+  /** The `name:password` of a request, from `authorization: Basic …`; null: it has none, or its API takes only tokens. */
+  credentialsOf(context: CallContext): string | null {
+    // A browser may add this header automatically to a request that another site makes to the gateway.
+    if (
+      context.via === "gateway" ||
+      !(context.path === outsidePath || this.deps.table.usesLocalUsers(context))
+    )
+      return null;
+    const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
+    const credentials = Buffer.from(encoded ?? "", "base64").toString();
+    return credentials.includes(":") ? credentials : null;
+  }
+
   /**
    * Calls `identified` with the user's name at a moment when the password is the user's current one on this member; without
    * waiting if it was verified before.
@@ -71,7 +76,7 @@ export class PasswordLogins {
   ): Value | Promise<Value> {
     const [user, password] = splitCredentials(credentials);
     // A comparison without a quorum counts only for the registry.
-    const scope = usesLocalUsers(context) ? "local" : "confirmed";
+    const scope = this.deps.table.usesLocalUsers(context) ? "local" : "confirmed";
     const digest = createHmac("sha256", this.key).update(`${scope} ${credentials}`).digest("base64");
     if (this.isCurrent(digest, user)) return identified(user);
     if (this.rejections.has(context)) throw this.rejections.get(context);
@@ -97,7 +102,7 @@ export class PasswordLogins {
 
   private async compare(digest: string, user: string, password: string, context: CallContext): Promise<void> {
     this.verified.delete(digest);
-    await (usesLocalUsers(context) ? this.deps.catchUp() : this.deps.confirm());
+    await (this.deps.table.usesLocalUsers(context) ? this.deps.catchUp() : this.deps.confirm());
     const { passwordHash } = await this.deps.login.recognize(user, password, context.peer);
     const [oldest] = this.verified.keys();
     if (this.verified.size >= loginsMax && oldest !== undefined) this.verified.delete(oldest);

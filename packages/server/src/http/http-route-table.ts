@@ -3,6 +3,8 @@
  * not served, so the tests that walk this table (access, origins, growth) cover every route.
  */
 
+import type { HttpRequest, HttpResponse } from "@quorate/rpc";
+
 /** One route. */
 export type HttpRoute = {
   /** A segment that begins with a colon matches any segment. */
@@ -12,27 +14,27 @@ export type HttpRoute = {
   readonly access: "public" | "user" | "root";
 };
 
-const get = (access: HttpRoute["access"], ...paths: readonly string[]): readonly HttpRoute[] =>
-  paths.map((path) => ({ path, methods: ["GET"], access }));
+/** The routes of a plug-in. */
+export type HttpPlugIn = {
+  /** Its paths are `/NAME` and those below it. The welcome page lists the name, and the metrics count all its requests under `/NAME`. */
+  readonly name: string;
+  readonly routes: readonly HttpRoute[];
+  /** Its pages without data, to which any site may link. */
+  readonly staticPages: readonly string[];
+  /** Handles a request that has passed the origin check. Returns false if the route is not its own, or is disabled. */
+  handles(path: string, query: URLSearchParams, request: HttpRequest, response: HttpResponse): boolean;
+};
 
-/** All routes. */
+/** Returns the rows of routes that serve only GET. */
+export function getRoutes(access: HttpRoute["access"], ...paths: readonly string[]): readonly HttpRoute[] {
+  return paths.map((path) => ({ path, methods: ["GET"], access }));
+}
+
+/** The server's own routes. */
 export const httpRoutes: readonly HttpRoute[] = [
-  ...get("public", "/", "/version", "/metrics", "/debug/vars"),
-  ...get("public", "/health", "/livez", "/livez/:check", "/readyz", "/readyz/:check"),
-  ...get("public", "/dashboard", "/dashboard/", "/dashboard/playground"),
-  ...get(
-    "user",
-    "/dashboard/cluster",
-    "/dashboard/history",
-    "/dashboard/findings",
-    "/dashboard/configurations",
-    "/dashboard/locks",
-    "/dashboard/readable",
-    "/dashboard/coordination",
-  ),
-  { path: "/dashboard/logout", methods: ["POST"], access: "user" },
-  { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
-  ...get(
+  ...getRoutes("public", "/", "/version", "/metrics", "/debug/vars"),
+  ...getRoutes("public", "/health", "/livez", "/livez/:check", "/readyz", "/readyz/:check"),
+  ...getRoutes(
     "root",
     "/debug/pprof",
     "/debug/pprof/",
@@ -41,7 +43,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/debug/pprof/goroutine",
     "/debug/pprof/trace",
   ),
-  ...get("root", "/nodes", "/state/sha256", "/debug/report"),
+  ...getRoutes("root", "/nodes", "/state/sha256", "/debug/report"),
   { path: "/nodes/:id/status", methods: ["GET", "POST"], access: "root" },
   { path: "/nodes/:id/replace", methods: ["POST"], access: "root" },
   { path: "/autopilot", methods: ["GET", "POST"], access: "root" },
@@ -52,15 +54,33 @@ function patternOf(routes: readonly HttpRoute[]): RegExp {
   return new RegExp(`^(?:${routes.map(({ path }) => path.replace(/:\w+/, "[^/]+")).join("|")})$`);
 }
 
-const anyRoute = patternOf(httpRoutes);
-const closedRoute = patternOf(httpRoutes.filter(({ access }) => access !== "public"));
+/** The routes of one server. */
+export class HttpRouteTable {
+  readonly plugIns: readonly HttpPlugIn[];
+  private readonly anyRoute: RegExp;
+  private readonly closedRoute: RegExp;
+  private readonly staticPages: ReadonlySet<string>;
 
-/** Whether a path has a row. */
-export function isHttpRoute(path: string): boolean {
-  return anyRoute.test(path);
-}
+  constructor(plugIns: readonly HttpPlugIn[]) {
+    const routes = [...httpRoutes, ...plugIns.flatMap((plugIn) => plugIn.routes)];
+    this.plugIns = plugIns;
+    this.anyRoute = patternOf(routes);
+    this.closedRoute = patternOf(routes.filter(({ access }) => access !== "public"));
+    this.staticPages = new Set(["/", ...plugIns.flatMap((plugIn) => plugIn.staticPages)]);
+  }
 
-/** Whether a path's handler rejects all callers but users while authentication is enabled. */
-export function needsUser(path: string): boolean {
-  return closedRoute.test(path);
+  /** Whether a path has a row. */
+  has(path: string): boolean {
+    return this.anyRoute.test(path);
+  }
+
+  /** Whether a path's handler rejects all callers but users while authentication is enabled. */
+  needsUser(path: string): boolean {
+    return this.closedRoute.test(path);
+  }
+
+  /** Whether a path is a page without data, to which any site may link. */
+  isStaticPage(path: string): boolean {
+    return this.staticPages.has(path);
+  }
 }

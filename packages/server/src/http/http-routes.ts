@@ -20,12 +20,10 @@ import {
   type UpgradeHandler,
   wantsWebSocket,
 } from "@quorate/rpc";
-import { accessRule } from "../auth/access-table.ts";
 import type { OriginGuard } from "../auth/origin-guard.ts";
-import type { Dashboard } from "../dashboard/dashboard.ts";
 import type { HealthChecks } from "../health/health-checks.ts";
 import type { OperatorRoutes } from "../operator/operator-routes.ts";
-import { isHttpRoute, needsUser } from "./http-route-table.ts";
+import type { HttpRouteTable } from "./http-route-table.ts";
 import type { Profiles } from "./profiles.ts";
 
 /** The handlers of the routes. Null disables a route. */
@@ -40,7 +38,7 @@ export type HttpDeps = {
   /** `/debug/vars`. */
   readonly variables: () => object;
   readonly profiles: Profiles | null;
-  readonly dashboard: Dashboard | null;
+  readonly routes: HttpRouteTable;
   readonly gateway: Gateway | null;
   readonly operator: OperatorRoutes | null;
   /** Rejects unless the preconditions in this header hold. */
@@ -48,6 +46,8 @@ export type HttpDeps = {
   readonly origins: OriginGuard;
   /** Whether authentication is enabled. */
   readonly needsLogin: () => boolean;
+  /** Whether anybody may call a gRPC method while authentication is enabled. */
+  readonly isPublicMethod: (path: string) => boolean;
   /** Whether a request has the credentials of a user. Never rejects. */
   readonly isUser: (request: HttpRequest) => Promise<boolean>;
   /** Distinguishes a call with the wrong content type from an unknown path. */
@@ -58,15 +58,17 @@ export type HttpDeps = {
   readonly observe: (handler: string, method: string, status: number, durationMs: number) => void;
 };
 
-const welcome = `This is Quorate, which speaks etcd's API, version 3.
+function welcome({ plugIns }: HttpRouteTable): string {
+  const features = plugIns.map(({ name }) => `  ${name.padEnd(11)} /${name}\n`).join("");
+  return `This is Quorate, which speaks etcd's API, version 3.
 
   gRPC        any etcd client, at this address
   JSON        POST /v3/kv/range and others
-  dashboard   /dashboard
-  health      /health /livez /readyz
+${features}  health      /health /livez /readyz
   about       /version /metrics
   members     /nodes /autopilot /raft/stepdown
 `;
+}
 
 /** The prefixes of the gateway's paths: the current one, and those of older releases of etcd. */
 const gatewayPrefixes = ["/v3/", "/v3beta/", "/v3alpha/"];
@@ -84,9 +86,6 @@ function isGatewayPath(path: string): boolean {
 /** Methods that the metrics name; clients may send any text. */
 const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"]);
 
-/** Pages without data, to which any site may link. */
-const staticPages: ReadonlySet<string> = new Set(["/", "/dashboard", "/dashboard/", "/dashboard/playground"]);
-
 /** Creates the plain HTTP handler of the client URLs. */
 export function clientHttp(deps: HttpDeps): HttpHandler {
   return (request, response) => {
@@ -97,9 +96,9 @@ export function clientHttp(deps: HttpDeps): HttpHandler {
     if (route !== undefined) name.handler = route.method.path;
     deps.origins.allowReading(headers, response);
     // Health checks and metrics are served to everybody, as on the metrics URLs.
-    if (method !== "OPTIONS" && isHttpRoute(path) && serveStatus(deps, path, query, request, response))
+    if (method !== "OPTIONS" && deps.routes.has(path) && serveStatus(deps, path, query, request, response))
       return;
-    const isLink = staticPages.has(path) && headers["origin"] === undefined;
+    const isLink = deps.routes.isStaticPage(path) && headers["origin"] === undefined;
     const foreignPage = isLink ? null : deps.origins.refusalOfPage(headers);
     if (foreignPage !== null) {
       closeAfter(request, response);
@@ -110,7 +109,7 @@ export function clientHttp(deps: HttpDeps): HttpHandler {
       if (method === "OPTIONS") respondText(response, 200, "");
       else if (route !== undefined)
         afterPreconditions(deps, request, response, () => deps.gateway?.serve(route, request, response));
-      else if (!isHttpRoute(path) || !serveRoute(deps, path, query, request, response))
+      else if (!deps.routes.has(path) || !serveRoute(deps, path, query, request, response))
         respondNotFound(deps, path, request, response);
     };
     const foreignHost = refusalOfHost(deps, path, request);
@@ -160,9 +159,9 @@ function refusalOfHost(deps: HttpDeps, path: string, request: HttpRequest): stri
   const refusal = deps.origins.refusalOfHost(request);
   if (refusal === null || !deps.needsLogin()) return refusal;
   const method = deps.gateway?.find(path)?.method.path;
-  if (method === undefined) return needsUser(path) ? null : refusal;
+  if (method === undefined) return deps.routes.needsUser(path) ? null : refusal;
   const isLogin = method === authService.methods.authenticate.path;
-  return isLogin || accessRule(method).need !== "public" ? null : refusal;
+  return isLogin || !deps.isPublicMethod(method) ? null : refusal;
 }
 
 /** Serves a route of the table; false: it is turned off. */
@@ -175,7 +174,7 @@ function serveRoute(
 ): boolean {
   return (
     serveAbout(deps, path, query, request, response) ||
-    deps.dashboard?.handles(path, query, request, response) === true ||
+    deps.routes.plugIns.some((plugIn) => plugIn.handles(path, query, request, response)) ||
     deps.operator?.handles(path, query, request, response) === true
   );
 }
@@ -258,7 +257,7 @@ export function metricsHttp(deps: HttpDeps): HttpHandler {
   };
 }
 
-/** Names of handlers in the metrics; everything else is `other`. */
+/** Names of handlers in the metrics, besides those of plug-ins; everything else is `other`. */
 const knownPaths: ReadonlySet<string> = new Set([
   "/",
   "/health",
@@ -266,8 +265,13 @@ const knownPaths: ReadonlySet<string> = new Set([
   "/readyz",
   "/version",
   "/metrics",
-  "/dashboard",
 ]);
+
+function handlerOf({ plugIns }: HttpRouteTable, path: string): string {
+  if (knownPaths.has(path)) return path;
+  const plugIn = plugIns.find(({ name }) => `${path}/`.startsWith(`/${name}/`));
+  return plugIn === undefined ? "other" : `/${plugIn.name}`;
+}
 
 /** Starts measuring a request. Its handler name can still be changed. */
 function begin(
@@ -276,8 +280,7 @@ function begin(
   response: HttpResponse,
   path: string,
 ): { handler: string } {
-  const known = path.startsWith("/dashboard/") ? "/dashboard" : path;
-  const name = { handler: knownPaths.has(known) ? known : "other" };
+  const name = { handler: handlerOf(deps.routes, path) };
   const startedAt = deps.now();
   const method = methods.has(request.method ?? "") ? (request.method as string) : "other";
   response.once("close", () => {
@@ -321,7 +324,7 @@ function serveAbout(
   if (deps.profiles?.handles(path, query, request, response) === true) return true;
   const respond =
     path === "/"
-      ? () => respondText(response, 200, welcome)
+      ? () => respondText(response, 200, welcome(deps.routes))
       : path === "/version"
         ? () => respondJson(response, 200, deps.version())
         : path === "/debug/vars"

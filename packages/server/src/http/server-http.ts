@@ -7,7 +7,6 @@ import { TLSSocket } from "node:tls";
 import type { Archiver } from "@quorate/archive";
 import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
-import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import {
   Gateway,
@@ -20,46 +19,43 @@ import {
 } from "@quorate/rpc";
 import { OriginGuard } from "../auth/origin-guard.ts";
 import { BackupMetrics } from "../backups/backup-metrics.ts";
-import { Dashboard } from "../dashboard/dashboard.ts";
 import { HealthChecks } from "../health/health-checks.ts";
 import type { MemberHealth } from "../health/member-health.ts";
 import { exportArchive } from "../metrics/archive-metrics.ts";
 import { exportBudget } from "../metrics/budget-metrics.ts";
 import { CallMetrics } from "../metrics/call-metrics.ts";
 import type { Instruments } from "../metrics/instruments.ts";
-import { MachineMetrics } from "../metrics/machine-metrics.ts";
 import { MemberMetrics } from "../metrics/member-metrics.ts";
 import { MetricSet } from "../metrics/metric-set.ts";
 import { ProcessMetrics } from "../metrics/process-metrics.ts";
 import { collectDefaultMetrics, Registry } from "../metrics/prometheus.ts";
-import { RegistryMetrics } from "../metrics/registry-metrics.ts";
-import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
 import { type AdmittedRequest, OperatorRoutes } from "../operator/operator-routes.ts";
 import type { OperatorService } from "../operator/operator-service.ts";
+import { resourceLimits } from "../operator/resource-limits.ts";
+import type { PlugIn } from "../plug-in.ts";
 import { etcdError } from "../protocol/error-table.ts";
 import type { Callers, OutsideRequest } from "../services/callers.ts";
+import type { ServerCore } from "../services/core.ts";
 import { clusterVersion, serverVersion, storageVersion } from "../services/version.ts";
 import type { ServerSettings } from "../settings.ts";
 import { shownCommandLine, shownStatus } from "./debug-variables.ts";
+import { HttpRouteTable } from "./http-route-table.ts";
 import { clientHttp, clientUpgrade, gatewaySpellings, type HttpDeps, metricsHttp } from "./http-routes.ts";
 import { Profiles } from "./profiles.ts";
 
 /** The HTTP side of one server. */
 export class ServerHttp {
+  readonly metricSet = new MetricSet();
   readonly calls: CallMetrics;
   readonly member: MemberMetrics;
-  readonly registry: RegistryMetrics;
-  readonly dashboard: Dashboard;
   readonly backups: BackupMetrics;
-  readonly schedules: ScheduleMetrics;
-  readonly machines: MachineMetrics;
   /** Set if the server has an archive. @internal */
   archive: Archiver | null = null;
   private readonly instruments: Instruments;
   private readonly settings: ServerSettings;
   private readonly health: MemberHealth;
   private readonly recentLog: () => readonly string[];
-  private readonly metricSet = new MetricSet();
+  private readonly plugIns: readonly PlugIn[];
   /** The customary metrics of a Node process. */
   private readonly register = new Registry();
   private readonly process: ProcessMetrics;
@@ -69,7 +65,7 @@ export class ServerHttp {
   /** Set once requests can be authorized. */
   private callers: Callers | null = null;
   private operator: OperatorService | null = null;
-  private traced: Member<unknown> | null = null;
+  private core: ServerCore | null = null;
   private profiles: Profiles | null = null;
 
   constructor(
@@ -77,20 +73,18 @@ export class ServerHttp {
     instruments: Instruments,
     health: MemberHealth,
     emit: RpcEventSink,
+    plugIns: readonly PlugIn[],
     recentLog: () => readonly string[] = () => [],
   ) {
+    this.plugIns = plugIns;
     this.recentLog = recentLog;
     this.instruments = instruments;
     this.settings = settings;
     this.health = health;
     this.member = new MemberMetrics(this.metricSet, instruments, () => this.rpc?.certificateEnds ?? []);
-    this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
-    const prefixOf = (): string | undefined => [...this.schedules.prefixes][0];
-    this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf, prefixOf);
-    this.machines = new MachineMetrics(this.metricSet, prefixOf);
+    for (const plugIn of plugIns) plugIn.addMetrics?.(this.metricSet);
     this.backups = new BackupMetrics(this.metricSet);
     exportArchive(this.metricSet, () => this.archive);
-    this.schedules = new ScheduleMetrics(this.metricSet, () => instruments.clock.now());
     this.calls = new CallMetrics({
       metricSet: this.metricSet,
       isExtensive: settings.metrics === "extensive",
@@ -121,9 +115,9 @@ export class ServerHttp {
     exportBudget(this.metricSet, rpc.budget);
   }
 
-  /** Attaches the authorization of root-only routes, and the operator service and member that they use. */
-  admitBy(callers: Callers, operator: OperatorService, member: Member<unknown> | null = null): void {
-    this.traced = member;
+  /** Attaches the authorization of root-only routes, and the operator service and core that they use. */
+  admitBy(callers: Callers, operator: OperatorService, core: ServerCore): void {
+    this.core = core;
     this.callers = callers;
     this.operator = operator;
   }
@@ -136,7 +130,7 @@ export class ServerHttp {
       this.profiles = new Profiles({
         admit: (request) => this.admitRoot(request),
         pendingWorkCounts: () => this.pendingWorkCounts(),
-        traced: () => this.traced && { member: this.traced, now: () => clock.now() },
+        traced: () => this.core && { member: this.core.storeMember.member, now: () => clock.now() },
       });
     }
     this.calls.foresee(() => router.all());
@@ -156,15 +150,14 @@ export class ServerHttp {
       }),
       variables: () => this.variables(),
       profiles: this.profiles,
-      // Queries from other members' dashboards are served even if this one is disabled.
-      dashboard: settings.dashboard === false ? null : this.dashboard,
+      routes: new HttpRouteTable(this.plugIns.flatMap(({ http }) => http ?? [])),
       gateway: settings.gateway ? new Gateway(environment, router, limits, gatewaySpellings) : null,
       operator: new OperatorRoutes({
         clock,
         service: () => this.operator,
         report: () => ({
           log: this.recentLog(),
-          limits: this.dashboard.limits(),
+          limits: this.core === null ? [] : resourceLimits(this.core, this.instruments.measuresProcess),
           release: packagedBuild?.version ?? "checkout",
           process: `${hostname()}:${process.pid}`,
         }),
@@ -176,6 +169,7 @@ export class ServerHttp {
       },
       origins,
       needsLogin: () => this.callers?.needsLogin === true,
+      isPublicMethod: (path) => this.core?.access.table.rule(path).need === "public",
       isUser: async (request) => (await this.callers?.isUser(outsideRequestOf(request))) === true,
       router,
       refusal: () => environment.gate.refusal,
@@ -210,7 +204,6 @@ export class ServerHttp {
     this.process.close();
     this.stopDefaultMetrics?.();
     this.profiles?.close();
-    this.dashboard.close();
   }
 
   private async admitRoot(request: HttpRequest): Promise<void> {
@@ -303,7 +296,7 @@ function isDenial(error: unknown): boolean {
 }
 
 /** Returns a token, or `name:password` from HTTP Basic authentication. Null without credentials. */
-function credentialsOf(header: string | string[] | undefined): string | null {
+export function credentialsOf(header: string | string[] | undefined): string | null {
   if (typeof header !== "string") return null;
   const basic = /^basic (.*)/i.exec(header);
   return basic === null

@@ -4,13 +4,7 @@
  */
 
 import type { RangeRequest } from "@quorate/etcd-api";
-import {
-  encryptionService,
-  healthService,
-  kvService,
-  maintenanceService,
-  registryService,
-} from "@quorate/etcd-api";
+import { encryptionService, healthService, kvService, maintenanceService } from "@quorate/etcd-api";
 import type { AdmissionCheck, CallContext, Route } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
 import type { BaseCore } from "./core.ts";
@@ -20,11 +14,11 @@ export function makeAdmissionCheck(core: BaseCore): AdmissionCheck {
   // Rejections are audited here. Those of handlers are audited by their routes.
   const admit: AdmissionCheck = (route, request, context) => {
     try {
-      if (core.isLearner && !isForLearners(route, request)) throw etcdError("notSupportedForLearner");
+      if (core.isLearner && !isForLearners(core, route, request)) throw etcdError("notSupportedForLearner");
       if (
         route.kind !== "unary" &&
         core.storeMember.member.isIsolated &&
-        !outlivesIsolation(route.method.path)
+        !outlivesIsolation(core, route.method.path)
       )
         throw etcdError("noLeader");
       const version = context.metadata("client-api-version");
@@ -55,26 +49,22 @@ export function wantsLeader(context: CallContext): boolean {
   return context.metadata("hasleader") === "true";
 }
 
-const registryPaths: ReadonlySet<string> = new Set(
-  Object.values(registryService.methods).map(({ path }) => path),
-);
-
 /**
- * Whether a stream stays open on an isolated member. Watches would be silent forever and are ended. Registry streams
- * work during a partition, and health watches and snapshots stay useful.
+ * Whether a stream stays open on an isolated member. Watches would be silent forever and are ended. Streams that
+ * need no quorum work during a partition, and health watches and snapshots stay useful.
  */
-export function outlivesIsolation(path: string): boolean {
+export function outlivesIsolation({ access }: BaseCore, path: string): boolean {
   return (
-    registryPaths.has(path) ||
+    access.table.rule(path).isQuorumFree ||
     path === healthService.methods.watch.path ||
     path === maintenanceService.methods.snapshot.path
   );
 }
 
 /** A learner serves requests that need neither a quorum nor the latest state. */
-function isForLearners(route: Route, request: object): boolean {
+function isForLearners({ access }: BaseCore, route: Route, request: object): boolean {
   const { path } = route.method;
-  if (registryPaths.has(path) || path === encryptionService.methods.status.path) return true;
+  if (access.table.rule(path).isQuorumFree || path === encryptionService.methods.status.path) return true;
   if (path === kvService.methods.range.path) return (request as RangeRequest).serializable;
   return path === maintenanceService.methods.status.path || path === maintenanceService.methods.snapshot.path;
 }

@@ -6,18 +6,17 @@
  */
 
 import type { CallAccount } from "@quorate/budget";
-import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";
 import type { StoreCallOptions } from "@quorate/store-member";
-import { outsidePath, outsideRegistryMark } from "../auth/access-table.ts";
+import { outsidePath, quorumFreeMark } from "../auth/access-table.ts";
 import { OriginGuard } from "../auth/origin-guard.ts";
 import { splitCredentials } from "../auth/password-logins.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { LineLimit } from "../rpc-log.ts";
 import type { Logger } from "../server-log.ts";
 import type { BaseCore } from "./core.ts";
-import { makeCaller } from "./registry-caller.ts";
+import { type KeyCaller, makeKeyCaller } from "./key-caller.ts";
 import { requesterOf } from "./requester.ts";
 
 /** A request of another API, before authentication. */
@@ -49,8 +48,8 @@ export type Caller = {
   ask<Answer>(operation: (options: StoreCallOptions) => Promise<Result<Answer>>): Promise<Answer>;
 };
 
-/** An admitted caller, with the `RegistryCaller` that `Server.registry` requires. */
-export type AdmittedCaller = Caller & { readonly registry: RegistryCaller };
+/** An admitted caller, also in the form that `Server.registry` requires. */
+export type AdmittedCaller = Caller & { readonly registry: KeyCaller };
 
 /** Never aborted: other APIs cancel their own requests. */
 const { signal } = new AbortController();
@@ -114,7 +113,7 @@ export class Callers {
     return {
       user: context.identity?.user ?? null,
       ask: (operation) => this.recorded(request, context, () => this.ask(context, operation)),
-      registry: makeCaller(core, context),
+      registry: makeKeyCaller(core, context),
     };
   }
 
@@ -226,7 +225,7 @@ function contextOf({
   const isPassword = credentials?.includes(":") === true;
   const metadata = (name: string): string | null => {
     if (name === "token") return isPassword ? null : credentials;
-    if (name === outsideRegistryMark) return isForRegistry ? "true" : null;
+    if (name === quorumFreeMark) return isForRegistry ? "true" : null;
     if (name !== "authorization" || !isPassword) return null;
     return `Basic ${Buffer.from(credentials).toString("base64")}`;
   };

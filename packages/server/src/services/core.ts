@@ -10,6 +10,7 @@ import type { CallContext } from "@quorate/rpc";
 import type { RejectionCode, Response, Result } from "@quorate/store";
 import type { StoreCallOptions, StoreMember } from "@quorate/store-member";
 import type { AccessControl } from "../auth/access-control.ts";
+import type { AccessRule } from "../auth/access-rule.ts";
 import type { AuditSink } from "../auth/audit.ts";
 import type { AuditTrail } from "../auth/audit-trail.ts";
 import type { LoginService } from "../auth/login-service.ts";
@@ -35,8 +36,17 @@ export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
   readonly passwords: PasswordThread;
   /** Receives audit records; null disables auditing. */
   readonly auditSink: AuditSink | null;
+  /** The access rules of the plug-ins' methods. */
+  readonly plugInRules: readonly AccessRule[];
   /** Default: none. */
   readonly budget?: MemoryBudget;
+};
+
+/** State that is not in the log, and that snapshots, backups and the archive include. */
+export type SnapshotSection = {
+  /** Rises when the contents change. */
+  readonly version: () => number;
+  readonly read: () => AsyncIterable<Uint8Array>;
 };
 
 /** A core for the services that need only the base settings. */
@@ -59,8 +69,8 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly logout: LogoutService;
   /** How long the server itself waits for what a request needs. */
   readonly requestTimeoutMs: number;
-  /** Streams the registry section of a snapshot. Set when the registry has started. */
-  registryBackup: (() => AsyncIterable<Uint8Array>) | null = null;
+  /** Empty unless a plug-in sets it in its `start`. */
+  registrySection: SnapshotSection = { version: () => 0, async *read() {} };
   /** Null if the server has no archive. @internal */
   archive: Archiver | null = null;
 

@@ -1,6 +1,6 @@
 /**
- * The methods that keep leases, registrations and the member alive. They have their own memory, time slices, write window and rate
- * limits, so no other traffic can delay or reject them.
+ * The methods that keep leases and the member alive. They have their own memory, time slices, write window and rate
+ * limits, so no other traffic can delay or reject them. A plug-in marks its own on their routes.
  */
 
 import {
@@ -11,7 +11,6 @@ import {
   leaseService,
   lockService,
   maintenanceService,
-  registryService,
 } from "@quorate/etcd-api";
 
 export const essentialPaths: ReadonlySet<string> = new Set(
@@ -27,9 +26,5 @@ export const essentialPaths: ReadonlySet<string> = new Set(
     maintenanceService.methods.status,
     healthService.methods.check,
     healthService.methods.watch,
-    registryService.methods.register,
-    registryService.methods.report,
-    registryService.methods.deregister,
-    registryService.methods.release,
   ].map(({ path }) => path),
 );

@@ -177,7 +177,7 @@ async function snapshot(
     const response = { header: null, remainingBytes: left, blob: bytes, version: storageVersion };
     if (!sink.write(response)) await sink.drained();
   };
-  for await (const next of snapshotBlobs(core.storeMember.snapshot(signal), core.registryBackup?.())) {
+  for await (const next of snapshotBlobs(core.storeMember.snapshot(signal), core.registrySection.read())) {
     // An incomplete snapshot must not get a valid checksum.
     if (signal.aborted) throw signal.reason;
     if (blob !== null) {

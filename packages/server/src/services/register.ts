@@ -1,8 +1,9 @@
 /**
- * Registers all of etcd's services in a router.
+ * Registers all of etcd's services, and those of the plug-ins, in a router.
  */
 
 import { Router } from "@quorate/rpc";
+import type { PlugIn } from "../plug-in.ts";
 import { interruptedStatusOf } from "../protocol/error-table.ts";
 import { registerArchive } from "./archive.ts";
 import { registerAuth } from "./auth.ts";
@@ -21,20 +22,16 @@ import { registerLock } from "./lock.ts";
 import { registerMaintenance } from "./maintenance.ts";
 import { registerWatch } from "./watch.ts";
 
-/** Registers the services that use the store. Unregistered methods return UNIMPLEMENTED. */
-export function registerServices(target: Router, core: ServerCore): void {
-  registerAudited(target, core, (router) => registerStoreServices(router, core));
-}
-
-/** Registers services, with auditing of their administrative and denied requests. */
-export function registerAudited(target: Router, core: ServerCore, register: (router: Router) => void): void {
+/** Registers all services, with auditing of their administrative and denied requests. Unregistered methods return UNIMPLEMENTED. */
+export function registerServices(target: Router, core: ServerCore, plugIns: readonly PlugIn[]): void {
   const router = new Router();
-  register(router);
+  registerStoreServices(router, core);
+  for (const plugIn of plugIns) plugIn.addServices?.(router, core);
   for (const route of router.all()) {
     const { path } = route.method;
     target.add({
       ...core.audit.audited(route),
-      isEssential: essentialPaths.has(path),
+      isEssential: route.isEssential === true || essentialPaths.has(path),
       interruptedStatus: interruptedStatusOf(path),
     });
   }

@@ -7,6 +7,7 @@ import { decode, RpcCode, registryService } from "@quorate/etcd-api";
 import { type MemberClock, MemberError } from "@quorate/member";
 import type { Prober, RegistrySettings } from "@quorate/registry";
 import { openRegistryHost, type RegistryApi, type RegistryCaller } from "@quorate/registry-server";
+import { registerRegistry, registryRules } from "@quorate/registry-server/service";
 import {
   acceptCall,
   type CallEnvironment,
@@ -109,7 +110,8 @@ export class HostedRegistry {
     const fillRandom = <Bytes extends Uint8Array>(bytes: Bytes): Bytes => bytes;
     this.services = makeBaseServices(
       { storeMember, clock, wallNow, random, fillRandom, clusterId: 1n },
-      registryApi,
+      registryRules,
+      (router, core) => registerRegistry(router, core, registryApi),
     );
     const defer = (callback: () => void): void => clock.defer(callback);
     this.environment = makeCallEnvironment(

@@ -2,9 +2,9 @@
  * The member's side of calls from its application, and from the processes that it serves. They pass the same admission, limits and metrics as calls from a socket.
  */
 
+import type { Server } from "@quorate/daemon";
 import { RisingMap } from "@quorate/foundation";
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
-import type { Server } from "@quorate/server";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "../protocol/messages.ts";
 
 /** A stream's responses that the application has not taken yet. Beyond this, a watch falls behind and catches up from the store. */

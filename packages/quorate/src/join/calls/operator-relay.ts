@@ -4,7 +4,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { Server } from "@quorate/server";
+import type { Server } from "@quorate/daemon";
 import { type Note, requestConnection } from "./call-link.ts";
 
 export type RelayDeps = {

@@ -3,8 +3,8 @@
  * a lease expires, so it needs nobody's credentials.
  */
 
+import type { Server } from "@quorate/daemon";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Server } from "@quorate/server";
 import { rangeRequest, systemPrincipal } from "@quorate/store";
 import { leaseRange } from "./process-leases.ts";
 

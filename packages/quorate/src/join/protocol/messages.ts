@@ -3,9 +3,10 @@
  */
 
 import type { MessagePort, Worker } from "node:worker_threads";
+import type { Server } from "@quorate/daemon";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { LogLevel, Server } from "@quorate/server";
+import type { LogLevel } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { JoinErrorCode } from "./join-error.ts";
 

@@ -4,10 +4,11 @@
  * simulator runs this too.
  */
 
+import type { Server } from "@quorate/daemon";
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import { InitHandler, type Member, type ReplicaRole, type SourcedEvent } from "@quorate/member";
-import type { Server, ServerOptions } from "@quorate/server";
+import type { ServerOptions } from "@quorate/server";
 import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { LocalCalls } from "../calls/local-calls.ts";

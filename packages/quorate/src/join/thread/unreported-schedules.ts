@@ -5,8 +5,8 @@
 import { unescapeName } from "@quorate/coordination/key-layout";
 import { isFailing } from "@quorate/coordination/schedule-rules";
 import { parseState, type ScheduleState, scheduleKeys } from "@quorate/coordination/schedule-state";
+import type { Server } from "@quorate/daemon";
 import { decodeText, encodeText } from "@quorate/foundation/bytes";
-import type { Server } from "@quorate/server";
 import { type RangeRequest, rangeRequest, systemPrincipal } from "@quorate/store";
 
 /** After this time, the job is taken to have been removed on purpose. */

@@ -6,7 +6,7 @@ import { ClientError } from "@quorate/client";
 import { type RegistryCheck, registryService } from "@quorate/etcd-api";
 import { diffRegistry, planRegistryRepair, repairRegistry, verifyRegistry } from "@quorate/operations";
 import { accessOn, operationHostOn } from "@quorate/operations/on-host";
-import { makeCheckRunnerOn, type ProberSettings } from "@quorate/server/prober";
+import { makeCheckRunnerOn, type ProberSettings } from "@quorate/registry-server/prober";
 import type { Script } from "./checks.ts";
 import { reservePlace, serve } from "./instance-server.ts";
 import type { Namespace, RegistryRpc } from "./namespace.ts";

@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Server } from "@quorate/daemon";
 import { type Registration, readRegistration } from "@quorate/registry";
 import { until } from "@quorate/testkit";
 import {
@@ -11,7 +12,6 @@ import {
   singleSettings,
   startTestServer,
 } from "@quorate/testkit/fixtures/server/server-fixture";
-import type { Server } from "../src/index.ts";
 
 const small = { requestBytesMax: 128 * 1024, memoryBudgetBytes: 4 * 1024 * 1024 };
 const tags = Array.from({ length: 60 }, (_, at) => `${at}`.padEnd(500, "x"));

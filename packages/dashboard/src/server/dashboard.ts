@@ -4,16 +4,6 @@
  */
 
 import { finished } from "node:stream/promises";
-import {
-  type ClusterHistory,
-  type ClusterView,
-  dashboardPage,
-  type FindingView,
-  type LimitView,
-  lazyPage,
-  type Page,
-  type ReadableView,
-} from "@quorate/dashboard";
 import type { SourcedEvent } from "@quorate/member";
 import {
   closeAfter,
@@ -27,25 +17,29 @@ import {
   respondText,
   respondWrongMethod,
 } from "@quorate/rpc";
+import type { Callers, Instruments, MetricSet, ServerCore } from "@quorate/server";
+import {
+  credentialsOf,
+  getRoutes,
+  type HttpPlugIn,
+  type HttpRoute,
+  type PlugIn,
+  toRpcError,
+} from "@quorate/server";
 import { snapshotBlobs } from "@quorate/store-member/node";
-import type { Instruments } from "../metrics/instruments.ts";
-import type { MetricSet } from "../metrics/metric-set.ts";
-import { toRpcError } from "../protocol/error-table.ts";
-import type { Callers } from "../services/callers.ts";
-import type { ServerCore } from "../services/core.ts";
+import { dashboardPage, lazyPage, type Page } from "../page-file.ts";
+import { type ClusterHistory, type ClusterView, type FindingView, type ReadableView } from "../view.ts";
 import { ClusterViewCache } from "./cluster-view-cache.ts";
 import { LockFinder } from "./lock-finder.ts";
 import { idText, MemberHistory } from "./member-history.ts";
-import { configurations, ownLimits, ownView } from "./own-view.ts";
+import { configurations, ownView } from "./own-view.ts";
 import { PeerQueries, type Query } from "./peer-queries.ts";
 import { examineAll, ownReading } from "./reading.ts";
 
 const prefix = "/dashboard";
+const staticPages = ["/dashboard", "/dashboard/", "/dashboard/playground"];
 /** The doctor's findings are cached for this long, for all viewers. */
 const findingsFreshMs = 4000;
-
-/** Returns a token or `name:password`, or null without credentials. */
-type CredentialsReader = (header: string | string[] | undefined) => string | null;
 
 /** The user of the dashboard. */
 type Viewer = Pick<ClusterView, "user" | "mayAdminister">;
@@ -65,36 +59,60 @@ type RequestScope = Attached & Admitted & { readonly query: URLSearchParams };
 
 const playgroundPage = lazyPage(() => import("./playground-asset.ts"));
 
-/** The dashboard of one member. */
-export class Dashboard {
-  private readonly metricSet: MetricSet;
-  private readonly credentialsOf: CredentialsReader;
-  private readonly prefixOf: (() => string | undefined) | undefined;
+/** The dashboard's routes, and the access that each requires. */
+export const dashboardRoutes: readonly HttpRoute[] = [
+  ...getRoutes("public", ...staticPages),
+  ...getRoutes(
+    "user",
+    "/dashboard/cluster",
+    "/dashboard/history",
+    "/dashboard/findings",
+    "/dashboard/configurations",
+    "/dashboard/locks",
+    "/dashboard/readable",
+    "/dashboard/coordination",
+  ),
+  { path: "/dashboard/logout", methods: ["POST"], access: "user" },
+  { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
+];
+
+/** The options of a {@link Dashboard}. */
+export type DashboardOptions = {
+  /** Whether the routes are served. Queries from other members' dashboards are served in any case. */
+  readonly isEnabled: boolean;
+  /** Returns the `coordination.prefix` of an embedding application. */
+  readonly prefixOf: () => string | undefined;
+};
+
+/** The dashboard of one member, as its server's plug-in. */
+export class Dashboard implements PlugIn {
+  readonly http: HttpPlugIn;
+  private readonly prefixOf: DashboardOptions["prefixOf"];
   private readonly history: MemberHistory;
   private attached: Attached | null = null;
   private findings: { readonly atMs: number; readonly found: Promise<readonly FindingView[]> } | null = null;
 
-  /** `credentialsOf` reads the caller's credentials from the `authorization` header. `prefixOf` returns the `coordination.prefix` of an embedding application. */
-  constructor(
-    metricSet: MetricSet,
-    instruments: Instruments,
-    credentialsOf: CredentialsReader,
-    prefixOf?: () => string | undefined,
-  ) {
+  constructor(instruments: Instruments, { isEnabled, prefixOf }: DashboardOptions) {
     this.prefixOf = prefixOf;
     this.history = new MemberHistory(instruments);
-    this.metricSet = metricSet;
-    this.credentialsOf = credentialsOf;
+    this.http = {
+      name: "dashboard",
+      routes: dashboardRoutes,
+      staticPages,
+      handles: (path, query, request, response) => isEnabled && this.handles(path, query, request, response),
+    };
   }
 
   /** Records an event of the member. */
-  readonly note = (event: SourcedEvent): void => this.history.note(event);
+  onEvent(event: SourcedEvent): void {
+    this.history.note(event);
+  }
 
   /** Starts recording history and serving other members' queries. */
-  attach(core: ServerCore, callers: Callers): void {
+  open(core: ServerCore, callers: Callers, metricSet: MetricSet): void {
     const { storeMember } = core;
     this.history.attach(storeMember);
-    const peers = new PeerQueries(storeMember, (question) => this.answer(core, question));
+    const peers = new PeerQueries(storeMember, (question) => this.answer(core, metricSet, question));
     this.attached = {
       core,
       callers,
@@ -104,18 +122,18 @@ export class Dashboard {
     };
   }
 
-  /** This member's resources that can run out; none while it starts. */
-  limits(): readonly LimitView[] {
-    return this.attached === null ? [] : ownLimits(this.attached.core, this.history);
-  }
-
   /** Stops all measurements. */
   close(): void {
     this.history.close();
   }
 
   /** Handles the request if its path belongs to the dashboard. Returns false otherwise. */
-  handles(path: string, query: URLSearchParams, request: HttpRequest, response: HttpResponse): boolean {
+  private handles(
+    path: string,
+    query: URLSearchParams,
+    request: HttpRequest,
+    response: HttpResponse,
+  ): boolean {
     if (path !== prefix && !path.startsWith(`${prefix}/`)) return false;
     const name = path.slice(prefix.length + 1);
     const isPosted = name === "snapshot" || name === "logout";
@@ -146,10 +164,10 @@ export class Dashboard {
       async ({ clusterView, viewer }) => ({
         ...visibleTo(viewer, await clusterView.look()),
         ...viewer,
-        isReplica: this.prefixOf?.() !== undefined,
+        isReplica: this.prefixOf() !== undefined,
       }),
     ],
-    ["coordination", async () => ({ prefix: this.prefixOf?.() })],
+    ["coordination", async () => ({ prefix: this.prefixOf() })],
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
     ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
@@ -182,7 +200,7 @@ export class Dashboard {
   private async admit({ core, callers }: Attached, request: HttpRequest): Promise<Admitted> {
     const { view } = core.access;
     if (!view.enabled) return { viewer: { user: null, mayAdminister: true }, mayRead: () => true };
-    const credentials = this.credentialsOf(request.headers["authorization"]);
+    const credentials = credentialsOf(request.headers["authorization"]);
     // The page polls before login, which should not fill the audit log.
     if (credentials === null)
       throw new RpcError(RpcCode.unauthenticated, "authentication is enabled: log in");
@@ -210,7 +228,7 @@ export class Dashboard {
   private async serveLogout(request: HttpRequest, response: HttpResponse): Promise<void> {
     closeAfter(request, response);
     const { core } = this.needMember();
-    const token = this.credentialsOf(request.headers["authorization"]);
+    const token = credentialsOf(request.headers["authorization"]);
     if (token === null)
       throw new RpcError(
         RpcCode.unauthenticated,
@@ -226,14 +244,14 @@ export class Dashboard {
     if (!/^application\/json\s*(?:;|$)/i.test(String(request.headers["content-type"] ?? "")))
       throw new RpcError(RpcCode.invalidArgument, "this needs content-type: application/json");
     const { core, callers } = this.needMember();
-    const credentials = this.credentialsOf(request.headers["authorization"]);
+    const credentials = credentialsOf(request.headers["authorization"]);
     const scope = { what: `download a snapshot`, credentials, peer: peerOf(request.socket) };
     await callers.administer(scope, true, async () => undefined);
     const givenUp = new AbortController();
     response.once("close", () => givenUp.abort());
     for await (const blob of snapshotBlobs(
       core.storeMember.snapshot(givenUp.signal),
-      core.registryBackup?.(),
+      core.registrySection.read(),
     )) {
       if (givenUp.signal.aborted) return;
       // With the first bytes, so that a download that gets no slot has an error status.
@@ -258,9 +276,9 @@ export class Dashboard {
     );
   }
 
-  private async answer(core: ServerCore, { kind, afterMs }: Query): Promise<object> {
+  private async answer(core: ServerCore, metricSet: MetricSet, { kind, afterMs }: Query): Promise<object> {
     if (kind === "view") return ownView(core, this.history);
-    return kind === "history" ? this.history.since(afterMs) : ownReading(core, this.metricSet, this.history);
+    return kind === "history" ? this.history.since(afterMs) : ownReading(core, metricSet, this.history);
   }
 
   private examineOnce({ core, peers }: RequestScope): Promise<readonly FindingView[]> {

@@ -2,15 +2,10 @@
  * The dashboard's data about this member, which needs no other member.
  */
 
-import type { ConfigurationView, LimitView, LinkView, MemberView } from "@quorate/dashboard";
 import type { Member } from "@quorate/member";
-import { descriptorLimit } from "@quorate/rpc";
-import { memoryLimitBytes } from "../memory-limit.ts";
-import { heavyClients } from "../metrics/budget-metrics.ts";
-import { usedDescriptors } from "../metrics/process-metrics.ts";
-import type { ServerCore } from "../services/core.ts";
-import { serverVersion } from "../services/version.ts";
-import { effectiveQuotaBytes } from "../settings.ts";
+import type { ServerCore } from "@quorate/server";
+import { heavyClients, resourceLimits, serverVersion } from "@quorate/server";
+import type { ConfigurationView, LinkView, MemberView } from "../view.ts";
 import { idText, type MemberHistory } from "./member-history.ts";
 
 /** Sorts `m10` after `m9`. */
@@ -54,7 +49,7 @@ export function ownView(core: ServerCore, history: MemberHistory): MemberView {
     watches,
     ...history.latest(),
     links: linksOf(member),
-    limits: ownLimits(core, history),
+    limits: resourceLimits(core, history.measuresProcess),
     clients: core.budget === null ? [] : heavyClients(core.budget),
     ...(archive !== null && {
       archive: {
@@ -107,32 +102,4 @@ function linksOf(member: Member<unknown>): readonly LinkView[] {
       },
     ];
   });
-}
-
-/** The resources of this member that can run out. */
-export function ownLimits(
-  { storeMember, settings }: ServerCore,
-  { measuresProcess }: MemberHistory,
-): readonly LimitView[] {
-  const dbBytes = storeMember.status().dbSizeBytes;
-  const quotaBytes = effectiveQuotaBytes(settings);
-  const quota = quotaBytes > 0 ? [{ kind: "quota", used: dbBytes, max: quotaBytes } as const] : [];
-  const { member } = storeMember;
-  const disks = member.volumeReports().map(
-    ({ path, totalBytes, freeBytes, uses }, at): LimitView => ({
-      ...{ kind: "disk", used: totalBytes - freeBytes, max: totalBytes, path, uses },
-      isFull: at === 0 && member.diskSpace.levels.own === "full",
-    }),
-  );
-  if (!measuresProcess) return [...quota, ...disks];
-  const memory = memoryLimitBytes();
-  const files = { used: usedDescriptors(), max: descriptorLimit() };
-  return [
-    ...quota,
-    ...disks,
-    { kind: "memory", used: process.memoryUsage.rss(), max: memory },
-    ...(files.used === null || files.max === null
-      ? []
-      : [{ kind: "files", used: files.used, max: files.max } as const]),
-  ];
 }

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { AddressPolicy } from "../src/registry/probes/address-policy.ts";
+import { AddressPolicy } from "../src/probes/address-policy.ts";
 
 const everything = ["0.0.0.0/0", "::/0"];
 

@@ -3,9 +3,9 @@
  * of the keys that have a lease, so other keys cost nothing, and it needs no quorum.
  */
 
-import type { LockKeysView } from "@quorate/dashboard";
 import { pause } from "@quorate/foundation";
-import type { ServerCore } from "../services/core.ts";
+import type { ServerCore } from "@quorate/server";
+import type { LockKeysView } from "../view.ts";
 
 /** Keys per event-loop iteration, and per search. */
 const sliceKeys = 2_000;

@@ -8,6 +8,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
+import type { Server } from "@quorate/daemon";
 import {
   type ListInstancesResponse,
   Registration,
@@ -23,7 +24,6 @@ import {
   singleSettings,
   startTestServer,
 } from "@quorate/testkit/fixtures/server/server-fixture";
-import type { Server } from "../src/index.ts";
 
 const { methods } = registryService;
 

@@ -4,13 +4,9 @@
  */
 
 import { type Examination, examine, examinedMetrics, type Reading, readMetrics } from "@quorate/doctor";
-import type { MetricSet } from "../metrics/metric-set.ts";
-import { toRpcError } from "../protocol/error-table.ts";
-import type { ServerCore } from "../services/core.ts";
-import { statusErrorsOf } from "../services/maintenance.ts";
-import { serverVersion } from "../services/version.ts";
+import type { MetricSet, ServerCore } from "@quorate/server";
+import { resourceLimits, serverVersion, statusErrorsOf, toRpcError } from "@quorate/server";
 import { idText, type MemberHistory } from "./member-history.ts";
-import { ownLimits } from "./own-view.ts";
 import type { QueryOutcome, ReadingView } from "./peer-queries.ts";
 
 /** The timeout of the test read. */
@@ -50,7 +46,7 @@ export async function ownReading(
     },
     readMs,
     readError,
-    limits: ownLimits(core, history),
+    limits: resourceLimits(core, history.measuresProcess),
     metrics: [
       metricSet.text(wanted),
       `${startMetric} ${(core.wallNow() - history.uptimeMs) / 1000}`,

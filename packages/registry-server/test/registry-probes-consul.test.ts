@@ -10,7 +10,7 @@ import { describe, type TestContext, test } from "node:test";
 import type { Probe } from "@quorate/registry";
 import { freePort } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { makeCheckRunner } from "../src/registry/probes/prober.ts";
+import { makeCheckRunner } from "../src/probes/prober.ts";
 
 const authority = new TestAuthority("instances' CA");
 const certificate = authority.issue({ commonName: "web", dnsNames: ["localhost"] });

@@ -3,7 +3,7 @@
  */
 
 import type { RegistryEvent, RegistryEventSink } from "@quorate/registry";
-import type { Logger, ServerLine } from "../server-log.ts";
+import type { Logger, ServerLine } from "@quorate/server";
 
 /** Makes a sink that writes lines. */
 export function logRegistryEvents(

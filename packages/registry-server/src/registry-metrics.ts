@@ -16,7 +16,7 @@ import {
   type RegistryNode,
   type RemovalReason,
 } from "@quorate/registry";
-import { bucketsBy, type Count, combinations, countsBy, type MetricSet, type Series } from "./metric-set.ts";
+import { bucketsBy, type Count, combinations, countsBy, type MetricSet, type Series } from "@quorate/server";
 
 const healths: readonly Health[] = ["passing", "warning", "critical"];
 const reasons: readonly RemovalReason[] = ["client", "operator", "expired", "critical"];

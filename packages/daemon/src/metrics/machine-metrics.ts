@@ -10,23 +10,30 @@ import {
   type ReadKey,
   scanMachines,
 } from "@quorate/coordination/machine-status";
+import type { Labels, MetricSet, PlugIn, ServerCore } from "@quorate/server";
 import { rangeRequest, type Store } from "@quorate/store";
-import type { Labels, MetricSet } from "./metric-set.ts";
 
 const machinesMax = 50;
 /** Of one machine, the critical ones first. */
 const problemsMax = 20;
 
 /** Reports the metrics of shared machines from their keys. */
-export class MachineMetrics {
+export class MachineMetrics implements PlugIn {
   /** Null until the member has started. */
-  store: Store | null = null;
+  private store: Store | null = null;
   private readonly prefixOf: () => string | undefined;
   private latest: { readonly revision: number; readonly machines: readonly MachineStatus[] } | null = null;
 
   /** `prefixOf` returns the `coordination.prefix` of an embedding application. */
-  constructor(metricSet: MetricSet, prefixOf: () => string | undefined) {
+  constructor(prefixOf: () => string | undefined) {
     this.prefixOf = prefixOf;
+  }
+
+  open({ storeMember }: ServerCore): void {
+    this.store = storeMember.store;
+  }
+
+  addMetrics(metricSet: MetricSet): void {
     const gauge = (name: string, help: string, read: (machine: MachineStatus) => number | null): void =>
       metricSet.gauge(name, help, () =>
         this.machines().flatMap((machine) => {

@@ -2,11 +2,10 @@
  * A member's last hour for the dashboard: periodic samples and events, in a fixed amount of memory.
  */
 
-import type { EventView, HistoryView, LostLeaderView } from "@quorate/dashboard";
 import { LeaderLoss, type SourcedEvent } from "@quorate/member";
+import { EventLoopDelay, type Instruments, repeat } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
-import { EventLoopDelay } from "../metrics/event-loop-delay.ts";
-import { type Instruments, repeat } from "../metrics/instruments.ts";
+import type { EventView, HistoryView, LostLeaderView } from "../view.ts";
 
 /** Between two samples. */
 const stepMs = 5000;

@@ -2,7 +2,8 @@
  * Metrics of the schedules that run in the application of a `join()` replica.
  */
 
-import { bucketsBy, countsBy, type MetricSet } from "./metric-set.ts";
+import type { PlugIn } from "@quorate/server";
+import { bucketsBy, countsBy, type MetricSet } from "@quorate/server";
 
 /** An attempt that has ended, skipped slots, the creation of a schedule, or its change to `failing` or `working`. */
 export type ScheduleSample = {
@@ -23,7 +24,7 @@ const prefixesMax = 16;
 const failingForMs = 30_000;
 
 /** Collects the metrics of this replica's schedules. */
-export class ScheduleMetrics {
+export class ScheduleMetrics implements PlugIn {
   /** The coordination prefix of the member's own application, and then those of the samples. */
   readonly prefixes = new Set<string>();
   private readonly names = new Set<string>();
@@ -33,8 +34,11 @@ export class ScheduleMetrics {
   private readonly runs = countsBy(["schedule", "status"], []);
   private readonly lateness = bucketsBy(["schedule"], latenessBounds);
 
-  constructor(metricSet: MetricSet, now: () => number) {
+  constructor(now: () => number) {
     this.now = now;
+  }
+
+  addMetrics(metricSet: MetricSet): void {
     metricSet.counter(
       "quorate_schedule_runs_total",
       "Runs of scheduled jobs on this replica. The status is succeeded, failed, lost, skipped or canceled. Stored schedules count under their handler's name.",
@@ -48,7 +52,7 @@ export class ScheduleMetrics {
           { schedule },
           Number(
             this.unreported.has(schedule) ||
-              now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs,
+              this.now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs,
           ),
         ]),
     );

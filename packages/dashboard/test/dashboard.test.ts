@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
+import type { Server } from "@quorate/daemon";
 import type { ClusterHistory, ClusterView, LockKeysView } from "@quorate/dashboard";
+import type { ServerSettings } from "@quorate/server";
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { PeerQueries } from "../src/dashboard/peer-queries.ts";
-import type { Server } from "../src/index.ts";
-import type { ServerSettings } from "../src/settings.ts";
+import { PeerQueries } from "../src/server/peer-queries.ts";
 
 const json = { "content-type": "application/json" };
 

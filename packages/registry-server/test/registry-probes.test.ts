@@ -10,9 +10,9 @@ import { type Check, type Instance, type Probe, type ProbeResult, readRecord } f
 import { Router, RpcCode, RpcError, RpcServer } from "@quorate/rpc";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { HostAddresses } from "../src/registry/probes/host-addresses.ts";
-import { NameResolver } from "../src/registry/probes/name-resolver.ts";
-import { makeProber } from "../src/registry/probes/prober.ts";
+import { HostAddresses } from "../src/probes/host-addresses.ts";
+import { NameResolver } from "../src/probes/name-resolver.ts";
+import { makeProber } from "../src/probes/prober.ts";
 
 const authority = new TestAuthority("instances' authority");
 const certificate = authority.issue({

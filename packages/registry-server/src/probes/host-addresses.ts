@@ -3,10 +3,10 @@
  * of them.
  */
 
-import { networkInterfaces } from "node:os";
 import { isLoopback } from "@quorate/foundation/loopback";
 import type { MemberClock, MemberInfo } from "@quorate/member";
 import { isLocalhost } from "@quorate/registry";
+import { nodeInterfaceAddresses } from "@quorate/server";
 import { canonicalAddress } from "./address-policy.ts";
 
 /** Reading the interfaces is a system call, and they rarely change. */
@@ -58,15 +58,5 @@ export class HostAddresses {
     this.known = new Set(hosts.map(canonicalAddress));
     this.known.delete(null);
     this.readAtMs = this.seams.clock.now();
-  }
-}
-
-/** Returns the addresses of this machine's network interfaces. */
-export function nodeInterfaceAddresses(): readonly string[] {
-  try {
-    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
-  } catch {
-    // Sandboxes without netlink sockets cannot list interfaces.
-    return [];
   }
 }

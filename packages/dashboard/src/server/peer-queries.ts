@@ -3,11 +3,11 @@
  * through a third, so that a broken or one-way link does not hide a running member.
  */
 
-import type { HistoryView, MemberView } from "@quorate/dashboard";
 import type { Reading } from "@quorate/doctor";
 import { errorMessage } from "@quorate/foundation";
 import { definiteError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import type { HistoryView, MemberView } from "../view.ts";
 
 /** The data that the doctor needs from a member. */
 export type ReadingView = Pick<Reading, "status" | "readMs" | "readError" | "limits"> & {

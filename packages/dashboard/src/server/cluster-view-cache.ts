@@ -3,10 +3,10 @@
  * viewers.
  */
 
-import type { ClusterView, KnownMember, MemberView } from "@quorate/dashboard";
+import type { ServerCore } from "@quorate/server";
+import { issueDeadline } from "@quorate/server";
 import { AlarmType } from "@quorate/store";
-import type { ServerCore } from "../services/core.ts";
-import { issueDeadline } from "../services/precondition-header.ts";
+import type { ClusterView, KnownMember, MemberView } from "../view.ts";
 import { idText } from "./member-history.ts";
 import { byName } from "./own-view.ts";
 import type { PeerQueries } from "./peer-queries.ts";
