@@ -17,6 +17,7 @@ import { MemoryDisk } from "@quorate/storage";
 import { MemoryBackend } from "@quorate/store";
 import { assembleStoreMember } from "@quorate/store-member";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { toBoth } from "@quorate/testkit/fixtures/member/virtual-host";
 import { bare } from "@quorate/testkit/fixtures/registry-cluster";
 import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import {
@@ -103,7 +104,7 @@ async function startCluster() {
           sockets,
           startMember: async (_settings, wiring) => ({
             storeMember: await assembleStoreMember(
-              { ...memberSettings, ...wiring },
+              { ...memberSettings, ...wiring, onEvent: toBoth(memberSettings, wiring) },
               { ...seams, backend: new MemoryBackend() },
             ),
             clusterId: 1n,

@@ -12,21 +12,22 @@ import { FormatError } from "../src/index.ts";
 async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> {
   const cluster = new VirtualCluster();
   const host = cluster.host("a");
-  const now = (): number => cluster.clock.now();
-  const clock = { now, setTimer: () => () => undefined, defer: queueMicrotask };
-  for (const name of ["b", "c"]) {
-    const end = cluster.network.attach({ self: cluster.host(name).id, incarnation: 1, clock, wallNow: now });
-    end.setPeers(new Map([[host.id, ["a:7000"]]]));
-    const nothing = (): void => undefined;
-    end.start({
-      onMessage: nothing,
-      onUnreachable: nothing,
-      onSnapshotResult: nothing,
-      onSnapshotProgress: nothing,
-      snapshotSource: null,
-      snapshotSink: null,
-      onRequest: () => Promise.resolve(answer),
-    });
+  const nothing = (): void => undefined;
+  for (const other of [cluster.host("b"), cluster.host("c")]) {
+    other.program = (_, { transport }) => {
+      transport.setPeers(new Map([[host.id, ["a:7000"]]]));
+      transport.start({
+        onMessage: nothing,
+        onUnreachable: nothing,
+        onSnapshotResult: nothing,
+        onSnapshotProgress: nothing,
+        snapshotSource: null,
+        snapshotSink: null,
+        onRequest: () => Promise.resolve(answer),
+      });
+      return new Promise(nothing);
+    };
+    other.start();
   }
   host.start({ join });
   return cluster.clock.until(() => host.member !== null, 2000);

@@ -17,6 +17,7 @@ async function lostMajority(): Promise<VirtualCluster> {
   await cluster.advance(500);
   for (const host of cluster.hosts.values()) host.kill();
   for (const name of ["a", "b"]) cluster.host(name).wipe();
+  cluster.waive("S12");
   return cluster;
 }
 
@@ -164,6 +165,8 @@ test("a majority without data does not bootstrap again beside a member with data
 
 test("a member with an earlier cluster's data is rejected harmlessly, and joins once wiped", async () => {
   const cluster = await lostMajority();
+  // The new cluster uses the terms and indexes of the earlier one.
+  cluster.waive("S1", "S2", "S5", "S8");
   cluster.host("a").startWithout("c:7000");
   cluster.host("b").start();
   await cluster.ready();
@@ -194,6 +197,8 @@ function withOtherList(peers: Readonly<Record<string, string>>): VirtualCluster 
 
 test("a member configured alone serves alone, sharing no incarnation or vote with the others", async () => {
   const cluster = withOtherList({ c: "c:1" });
+  // These are two clusters, each with its own leader, log and configuration.
+  cluster.waive("S1", "S2", "C1", "N1");
   const [a, b, c] = names.map((name) => cluster.host(name)) as [VirtualHost, VirtualHost, VirtualHost];
   c.start();
   assert.ok(await cluster.clock.until(() => c.member?.status().role === "leader", 10_000));

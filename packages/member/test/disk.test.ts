@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { logDirectory } from "@quorate/testkit/fixtures/member/virtual-host";
 import { MemberError } from "../src/index.ts";
 
 test("a leader whose disk stalls hands over, and does not campaign before it has recovered", async () => {
@@ -135,7 +136,7 @@ for (const [name, code, kind] of [
     const other = await cluster.leader(lead);
     await cluster.propose(other.name, "after");
     lead.unstallDisk();
-    lead.disk.crash();
+    lead.crash();
     lead.start();
     await cluster.clock.until(() => lead.member !== null, 5000);
     const texts = await cluster.converged();
@@ -223,8 +224,8 @@ test("a log with corrupt acknowledged entries is rejected", async () => {
   const [sick] = cluster.followers();
   assert.ok(sick);
   await cluster.run(sick.stop());
-  const names = await cluster.run(sick.disk.list("data"));
-  const segment = `data/${names.find((name) => name.startsWith("log-0"))}`;
+  const names = await cluster.run(sick.disk.list(logDirectory));
+  const segment = `${logDirectory}/${names.find((name) => name.startsWith("log-0"))}`;
   // In the middle of what is written, so that it cannot be mistaken for a torn end.
   const content = sick.disk.contents(segment);
   const end = content.findLastIndex((byte) => byte !== 0);
@@ -258,7 +259,7 @@ test("a member reports what log recovery repaired, and runs", async () => {
   const [hurt] = cluster.followers();
   assert.ok(hurt);
   await cluster.run(hurt.stop());
-  hurt.disk.flip("data/state-a", 100, 0xff);
+  hurt.disk.flip(`${logDirectory}/state-a`, 100, 0xff);
   assert.deepEqual(cluster.events.of("recovered", hurt.name), []);
   hurt.start();
   await cluster.ready();

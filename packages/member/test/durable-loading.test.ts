@@ -70,6 +70,7 @@ test("a restored state that predates the log's compaction is rejected", async ()
   assert.ok(cluster.events.of("light-snapshot", host.name).length > 0);
   host.crash();
   host.stateDisk = backup;
+  cluster.waive("N2");
   assert.match(await refusal(cluster, host), /state's file was lost, or replaced by an older one/);
 });
 
@@ -92,6 +93,7 @@ test("a state from a different log history is rejected", async () => {
   machine.store.flush();
   host.crash();
   host.stateDisk = other;
+  cluster.waive("S5", "N1");
   assert.match(await refusal(cluster, host), /they do not belong together/);
 });
 

@@ -324,14 +324,14 @@ test("a member restarts correctly after a crash at any step of installing a snap
       crash();
       throw new Error("this process is dead");
     };
-    away.disk.onOperation = () => {
+    away.failDisk(() => {
       if (left-- === 0) cluster.clock.setTimer(crash, 0);
       return null;
-    };
+    });
     away.start();
     await cluster.advance(4000);
     const isBeyondTheEnd = left >= 0;
-    away.disk.onOperation = undefined;
+    away.unstallDisk();
     diskOf(away).onCommitNow = () => undefined;
     if (!away.isUp) away.start();
     await cluster.ready();

@@ -9,10 +9,12 @@ import { assembleMember } from "../src/assemble.ts";
 import { requestKind } from "../src/peer-requests.ts";
 
 /** Copies a host's log. The returned function writes the copy back, which zeroes every later batch. */
-function copyLog({ disk }: VirtualHost): () => void {
+function copyLog(cluster: VirtualCluster, { disk }: VirtualHost): () => void {
   const paths = disk.names(logDirectory).map((name) => `${logDirectory}/${name}`);
   const files = paths.map((path) => ({ path, write: disk.contents(path).slice() }));
   return () => {
+    // Acknowledged entries are lost, and with them a majority for some committed ones.
+    cluster.waive("S10", "S12");
     for (const { path, write } of files) disk.tamper(path, { write });
   };
 }
@@ -23,7 +25,7 @@ async function afterLoss(seed: number, isCopyClean = false) {
   const intact = await cluster.leader();
   const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
   if (isCopyClean) await cluster.run(damaged.stop());
-  const putBack = copyLog(damaged);
+  const putBack = copyLog(cluster, damaged);
   if (isCopyClean) damaged.start();
   await cluster.converged();
   behind.crash();
@@ -100,6 +102,8 @@ test("after a power failure, two members elect a leader without the third after 
 
 test("a voter that campaigns but receives nothing is awaited only as long as a silent one", async () => {
   const { cluster, intact, damaged, behind } = await afterLoss(6);
+  // The two others elect a leader that lacks the write.
+  cluster.waive("S4");
   intact.settings = {};
   for (const other of [damaged, behind]) cluster.cutOneWay(other, intact);
   cluster.startAll();
@@ -111,6 +115,8 @@ test("a voter that campaigns but receives nothing is awaited only as long as a s
 
 test("a voter that receives only an occasional query is awaited only as long as a silent one (seed 13302707)", async () => {
   const { cluster, intact, damaged, behind } = await afterLoss(7);
+  // The two others elect a leader that lacks the write.
+  cluster.waive("S4");
   const answered = new Set<number>();
   const loseEverySecond = (peer: number) => {
     if (answered.delete(peer)) return new Promise<never>(() => undefined);
@@ -145,7 +151,7 @@ test("a restarted follower delays no election once it has reached the current or
 test("a follower that returns to its leader with an older log gets its entries back", async () => {
   const cluster = await VirtualCluster.started();
   const [damaged = assert.fail()] = cluster.followers();
-  const putBack = copyLog(damaged);
+  const putBack = copyLog(cluster, damaged);
   await cluster.propose(damaged.name, "kept");
   await cluster.advance(20);
   damaged.crash();
@@ -164,7 +170,7 @@ test("overwritten entries that an older log brings back are not applied", async 
     damaged.running.propose(new TextEncoder().encode("overwritten")).catch(() => undefined);
   await cluster.advance(20);
   damaged.crash();
-  const putBack = copyLog(damaged);
+  const putBack = copyLog(cluster, damaged);
   await cluster.propose((await cluster.leader()).name, "kept");
   cluster.heal();
   damaged.start();
@@ -172,6 +178,8 @@ test("overwritten entries that an older log brings back are not applied", async 
   await cluster.advance(20);
   damaged.crash();
   putBack();
+  // The copy also has an older term.
+  cluster.waive("S7");
   await cluster.advance(200);
   damaged.start();
   assert.deepEqual(await cluster.converged(), ["kept"]);
@@ -182,7 +190,7 @@ test("a member that knows it lost entries never votes for a candidate that lacks
   const cluster = await VirtualCluster.started();
   const intact = await cluster.leader();
   const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
-  const putBack = copyLog(damaged);
+  const putBack = copyLog(cluster, damaged);
   behind.crash();
   await cluster.propose(intact.name, "kept");
   damaged.crash();
@@ -253,7 +261,7 @@ test("a voter that has committed entries which the others lack is awaited althou
   const cluster = await VirtualCluster.started();
   const intact = await cluster.leader();
   const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
-  const putBack = copyLog(damaged);
+  const putBack = copyLog(cluster, damaged);
   behind.crash();
   await cluster.propose(intact.name, "kept");
   damaged.crash();

@@ -259,7 +259,7 @@ test("a member stops under load, and its disk has what it acknowledged", async (
     load(0);
     await cluster.advance(50 + seed);
     await cluster.run(follower.stop(), 5000);
-    follower.disk.crash();
+    follower.crash();
     await cluster.advance(200);
     follower.start();
     await cluster.advance(300);

@@ -90,6 +90,8 @@ test("a member from an earlier restore of the same backup cannot join the new in
   await cluster.propose("a", "first life");
   await cluster.converged();
   for (const host of cluster.hosts.values()) host.crash();
+  // The new cluster uses the terms and indexes of the earlier one, whose entries are lost.
+  cluster.waive("S1", "S2", "S5", "S8", "S12", "N1");
   for (const name of ["a", "b"]) {
     const host = cluster.host(name);
     host.wipe();
@@ -113,6 +115,7 @@ test("a restored member is rejected while its original cluster is running", asyn
   host.crash();
   host.wipe();
   restore(host, "one", "two");
+  cluster.waive("N1");
   host.start();
   assert.ok(await cluster.clock.until(() => host.failure !== null, 10_000), cluster.describe());
   assert.match(String(host.failure), /restored from a backup .*Stop its members/);

@@ -57,6 +57,15 @@ export type BegunSync = {
   readonly together: number;
 };
 
+/** What a scripted test decides about a disk, in place of the seed. */
+export type DiskScript = {
+  /** How long a sync takes. No other operation takes time. */
+  syncUs(): number;
+  fault(operation: DiskOperation): InjectedFault | null;
+  /** What a power failure leaves of unsynced data. */
+  crashOptions(): CrashOptions;
+};
+
 const errorMethods = new Set<DiskOperation["kind"]>(["write", "datasync", "sync-directory"]);
 /** What has done nothing for sure before it resolves: syncs that begin earlier do not count on it. */
 const changing = new Set<DiskOperation["kind"]>([
@@ -71,7 +80,9 @@ const changing = new Set<DiskOperation["kind"]>([
 const throttledPerMillion = 60_000;
 
 export class MachineDisk {
-  readonly memory: MemoryDisk;
+  memory: MemoryDisk;
+  /** Null in a seeded run. @internal */
+  script: DiskScript | null = null;
   /** Errors that were injected: a member may end for them. */
   errors = 0;
   /** Highest index that the process is writing now; 0: none. */
@@ -182,7 +193,7 @@ export class MachineDisk {
       this.makeDurable(finalPath(lie.path));
     }
     this.lies = [];
-    this.memory.crash(this.crashOptions(keepsPercent));
+    this.memory.crash(this.script?.crashOptions() ?? this.crashOptions(keepsPercent));
     this.platter.powerFailed();
     this.forgetProcess();
   }
@@ -364,7 +375,10 @@ export class MachineDisk {
       const fault = this.spoilBy(trouble, operation);
       if (fault !== null) return fault;
     }
-    return null;
+    const fault = this.script?.fault(operation) ?? null;
+    if (fault?.kind === "error") this.storedBytes = 0;
+    if (fault?.kind === "short") this.storedBytes = fault.bytes;
+    return fault;
   }
 
   private spoilBy({ what, perMillion }: DiskTrouble, operation: DiskOperation): InjectedFault | null {
@@ -422,7 +436,8 @@ export class MachineDisk {
     const { random } = this;
     const isSync = kind === "datasync" || kind === "sync-directory";
     let delayUs = 0;
-    if (isSync || (kind === "write" && random.chance(throttledPerMillion)))
+    if (this.script !== null) delayUs = isSync ? this.script.syncUs() : 0;
+    else if (isSync || (kind === "write" && random.chance(throttledPerMillion)))
       delayUs = random.delayUs(this.latency.minUs, this.latency.meanUs);
     for (const { what, perMillion } of this.troubles)
       if (what.kind === "slow" && random.chance(perMillion)) delayUs += what.byUs;

@@ -13,7 +13,7 @@ import {
   type SourcedEvent,
 } from "@quorate/member";
 import type { CoreView, NodeId, Random } from "@quorate/raft";
-import { LogStore, StorageError } from "@quorate/storage";
+import { LogStore, StorageError, type Volume } from "@quorate/storage";
 import type { SimNetwork } from "@quorate/testkit/machine";
 import { MachineClock, StateDisk } from "@quorate/testkit/machine";
 import { ProcessGate, resumeProcess } from "@quorate/testkit/process-gate";
@@ -27,7 +27,7 @@ import type { Witness } from "../observe/witness.ts";
 import type { Plan } from "../plan/plan.ts";
 import { drawStorageTuning } from "../plan/settings.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
-import { MachineDisk } from "./machine-disk.ts";
+import { type DiskScript, MachineDisk } from "./machine-disk.ts";
 import type {
   LogSettings,
   MachineOwnSettings,
@@ -38,7 +38,8 @@ import type {
   SubjectSettings,
 } from "./subject.ts";
 
-const logDirectory = "log";
+/** Where a machine's disk has the log. */
+export const logDirectory = "log";
 const token = "quorate";
 /** After so many writes a member has all but forgotten how long earlier ones took. */
 const measuredWrites = 48;
@@ -47,6 +48,15 @@ const migrationOdds = 8;
 /** How much later than one founder the others may store their first state. */
 const storingUs = 1_000_000;
 
+/** What a scripted test decides about a machine, in place of the seed. Its clock begins at the world's time. */
+export type MachineScript = DiskScript & {
+  readonly id: NodeId;
+  /** Whether a commit that is in progress when the process dies takes effect. */
+  landsCommit(): boolean;
+  /** The account of the log's volume, for a process that starts. */
+  logVolume(): Volume | null;
+};
+
 /** How a machine begins. */
 type MachineRole = {
   readonly name: string;
@@ -54,6 +64,8 @@ type MachineRole = {
   readonly place: number;
   /** Whether it was added to a running cluster. */
   readonly joins: boolean;
+  /** @internal */
+  readonly script: MachineScript | null;
 };
 
 /** A process that runs, or starts. */
@@ -65,6 +77,8 @@ export type Process = {
   /** Null until it takes part. */
   running: Running | null;
   view: CoreView | null;
+  /** Why it exits by itself. @internal */
+  error?: Error;
 };
 
 /** Receives all events of a member's process, as its logger does. */
@@ -158,22 +172,25 @@ export class Machine {
   private endedAtUs = -1;
   private readonly world: Environment;
   private readonly random: RandomStream;
+  private readonly script: MachineScript | null;
   private life = 0;
   private hasDiscarded = false;
   private firstRanAtUs = 0;
   private errorsAtStart = 0;
   private lastFailure: string | null = null;
 
-  constructor(world: Environment, { name, place, joins }: MachineRole) {
+  constructor(world: Environment, role: MachineRole) {
+    const { name, place, joins, script } = role;
     this.world = world;
     this.name = name;
     this.place = place;
     this.joins = joins;
-    this.id = memberIdOf(token, name);
+    this.script = script;
+    this.id = script?.id ?? memberIdOf(token, name);
     const { time, streams } = world;
     this.random = streams.stream(`life ${name}`);
     const clockRandom = streams.stream(`clock ${name}`);
-    this.clock = new MachineClock(time, clockRandom, clockRandom.below(1_000_000));
+    this.clock = new MachineClock(time, clockRandom, script === null ? clockRandom.below(1_000_000) : 0);
     [this.disk, this.state] = this.emptyDisks();
     world.network.place(this.id, place);
   }
@@ -181,8 +198,12 @@ export class Machine {
   private emptyDisks(): [MachineDisk, StateDisk] {
     const { time, streams, plan } = this.world;
     const stateRandom = streams.stream(`state ${this.name}`);
+    // Scripts aim their faults at separate syncs.
+    const hasDurableWrites = this.script === null && usesDurableWrites(streams);
+    const disk = new MachineDisk(time, streams.stream(`disk ${this.name}`), plan.diskUs, hasDurableWrites);
+    disk.script = this.script;
     return [
-      new MachineDisk(time, streams.stream(`disk ${this.name}`), plan.diskUs, usesDurableWrites(streams)),
+      disk,
       new StateDisk((callback, slowByUs) => {
         const usualUs = stateRandom.delayUs(plan.diskUs.minUs, plan.diskUs.meanUs) * 2;
         time.after(usualUs + slowByUs, Priority.disk, callback);
@@ -367,6 +388,7 @@ export class Machine {
   private ended(process: Process, cause: unknown): void {
     if (this.process !== process) return;
     const error = toError(cause);
+    process.error = error;
     const isUnused = hasCode(toError(error.cause), "other-incarnation") && this.mayDiscard(process);
     const isCharged =
       isUnused ||
@@ -380,10 +402,8 @@ export class Machine {
       if (isHopeless(error)) this.brokenBy = error.message;
       this.seeLife("ended", error.message, isCharged);
       if (isUnused) {
-        [this.disk, this.state] = this.emptyDisks();
-        this.hasBegun = false;
         this.hasDiscarded = true;
-        this.seeLife("wiped");
+        this.wipe();
       }
       process.listener?.ended(error.message);
       this.world.onEnded(this);
@@ -434,6 +454,13 @@ export class Machine {
     this.seeLife("wiped");
   }
 
+  /** Replaces the disks of a machine that is down with empty ones. @internal */
+  wipe(): void {
+    [this.disk, this.state] = this.emptyDisks();
+    this.hasBegun = false;
+    this.seeLife("wiped");
+  }
+
   private end(endDisk: () => void): void {
     const { process } = this;
     this.process = null;
@@ -441,7 +468,7 @@ export class Machine {
     this.tool?.die();
     endDisk();
     // Whether a commit in progress took effect is unknown until the next start.
-    this.state.die(this.random.chance(500_000));
+    this.state.die(this.script?.landsCommit() ?? this.random.chance(500_000));
     if (process === null) return;
     this.endedAtUs = this.world.time.nowUs;
     void process.transport?.close();
@@ -478,9 +505,11 @@ export class Machine {
   // --- log
 
   private logPlace(gate: ProcessGate, see: (seen: Seen) => void): LogPlace {
+    const volume = this.script?.logVolume();
     const place = LogStore.place(this.disk.attach(gate), logDirectory, {
       identity: { clusterId: clusterIdOf(token), memberId: this.id },
       ...this.world.logSettings,
+      ...(volume && { volume }),
       now: () => this.clock.now(),
       events: (event) => {
         if (event.kind === "segment-begun") see({ kind: "log-rolled", segment: event.id });

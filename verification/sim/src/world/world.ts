@@ -12,7 +12,7 @@ import { Witness } from "../observe/witness.ts";
 import { isBeyond } from "../plan/contract.ts";
 import { memberName, type Plan } from "../plan/plan.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
-import { type ListenToProcess, Machine } from "./machine.ts";
+import { type ListenToProcess, Machine, type MachineScript } from "./machine.ts";
 import type { LogSettings, MachineOwnSettings, MachineSettings, ServerSubject, Subject } from "./subject.ts";
 
 const segmentBytesDefault = 64 * 1024;
@@ -87,9 +87,18 @@ export class World {
 
   /** Adds a machine. One that joins must also be added to the cluster's membership. */
   add(name: string, place: number, joins: boolean): Machine {
-    const machine = new Machine(this, { name, place, joins });
-    this.machines.set(name, machine);
+    return this.register(new Machine(this, { name, place, joins, script: null }));
+  }
+
+  /** Adds a machine that a test controls. @internal */
+  addScripted(name: string, script: MachineScript): Machine {
+    return this.register(new Machine(this, { name, place: 0, joins: false, script }));
+  }
+
+  private register(machine: Machine): Machine {
+    this.machines.set(machine.name, machine);
     this.byId.set(machine.id, machine);
+    this.recent = machine;
     return machine;
   }
 

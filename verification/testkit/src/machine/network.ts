@@ -24,10 +24,6 @@ type SimNetworkOptions = {
   readonly latency: { readonly minUs: number; readonly meanUs: number };
   /** The gate of a member's process, or null if the member is down. */
   readonly gateOf: (node: NodeId) => ProcessGate | null;
-  /** Lets a test delay single envelopes. Called when the envelope is sent. */
-  readonly addedDelayUs?: (envelope: Envelope) => number;
-  /** Lets a test drop single envelopes silently. Called when the envelope would arrive. */
-  readonly loses?: (envelope: Envelope) => boolean;
 };
 
 export class SimNetwork {
@@ -52,6 +48,10 @@ export class SimNetwork {
   sent = 0;
   /** Observes each envelope that is sent, with its arrival time, or null if it is lost. */
   onFlight: ((envelope: Envelope, arrivesAtUs: number | null) => void) | null = null;
+  /** Lets a test delay single envelopes. Called when the envelope is sent. @internal */
+  addedDelayUs: ((envelope: Envelope) => number) | null = null;
+  /** Lets a test drop single envelopes silently. Called when the envelope would arrive. @internal */
+  loses: ((envelope: Envelope) => boolean) | null = null;
 
   constructor(time: VirtualTime, streams: RandomStreams, options: SimNetworkOptions) {
     this.time = time;
@@ -129,7 +129,7 @@ export class SimNetwork {
       lane,
       payload.length,
       kind === "message",
-      this.options.addedDelayUs?.(envelope),
+      this.addedDelayUs?.(envelope),
     );
     const isLost = flight === null;
     const sizeUs = kind === "snapshot" ? this.snapshotDelayUs : 0;
@@ -153,7 +153,7 @@ export class SimNetwork {
     const { from, to } = envelope;
     this.strays.delete(envelope);
     if (!this.memory.isInFlight(envelope)) return;
-    if (isLost || way.isCut || this.options.loses?.(envelope)) {
+    if (isLost || way.isCut || this.loses?.(envelope)) {
       this.memory.drop(envelope, { report: false });
       return;
     }

@@ -11,12 +11,15 @@ type Waiter = { readonly poll: () => boolean; readonly reject: (error: unknown) 
 /** Time passes only when the test moves it. Timers fire in the order of their deadlines, then of their creation. */
 export class TestClock implements Clock {
   /** The scheduler, for simulated machines and networks. */
-  readonly time = new VirtualTime();
+  readonly time: VirtualTime;
+  /** Called after each callback of a wait. If it throws, every pending wait rejects with that error. */
+  check: () => void = () => undefined;
   private readonly pending = new Set<{ readonly atUs: number }>();
   private readonly waiters = new Set<Waiter>();
   private isRunning = false;
 
-  constructor(startMs = 0) {
+  constructor(startMs = 0, time = new VirtualTime()) {
+    this.time = time;
     this.freeze(startMs);
   }
 
@@ -104,6 +107,7 @@ export class TestClock implements Clock {
   private async runForWaiters(): Promise<void> {
     const { waiters } = this;
     const finishOne = (): boolean => {
+      this.check();
       for (const waiter of waiters) if (waiter.poll()) return waiters.delete(waiter);
       return false;
     };
