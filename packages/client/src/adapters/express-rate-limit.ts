@@ -80,7 +80,7 @@ export class QuorateStore {
     this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
-      if (this.limiter) this.limiter.pool.evictsKeys = true;
+      this.limiter?.pool.allowEviction();
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;

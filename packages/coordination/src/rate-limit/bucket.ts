@@ -18,7 +18,7 @@ export type RateLimitResult = {
 
 type Request = {
   readonly cost: number;
-  /** By `runningMs`. */
+  /** By `WaitingRequests.runningMs`. */
   endMs: number;
   /** Whether its key has been read for it. */
   isChecked?: true;
@@ -50,6 +50,9 @@ export type Bucket = {
 };
 
 const noCredits = { available: 0, used: 0, owed: 0, excess: 0 } as const;
+
+/** The heap for a waiting request. */
+export const requestBytes = 1_200;
 
 /** The heap for a key's bucket. */
 export function bucketBytes(key: string): number {
@@ -131,4 +134,9 @@ export function noteRestore(bucket: Bucket, seenRevision: number, revision: numb
 /** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's credits. */
 export function noteOwnKey(bucket: Bucket, modRevision: number): void {
   if (bucket.takenHere > 0 && modRevision < bucket.ownRevision) Object.assign(bucket, noCredits);
+}
+
+/** Parses a replica's number in the store. A value that another program has damaged counts as a used-up window. */
+export function readTaken(text: string, limit: number): number {
+  return /^[1-9]\d{0,15}$/.test(text) ? Number(text) : limit;
 }

@@ -5,7 +5,8 @@ import { checkInteger, checkOptions, type Rules } from "@quorate/etcd-client/arg
 import { ClientError, closedError } from "@quorate/etcd-client/error";
 import type { Coordinator } from "../coordinator.ts";
 import type { RateLimitResult } from "./bucket.ts";
-import { CreditPool, type PoolSettings } from "./credit-pool.ts";
+import { CreditPool } from "./credit-pool.ts";
+import type { PoolSettings } from "./pool-context.ts";
 import { WindowRegistry } from "./window-registry.ts";
 
 /** Options of `rateLimit`. */
@@ -166,10 +167,10 @@ export class RateLimiter {
     if (others.length === 0) return noPools;
     return others.map(({ windowMs, limit }) => {
       let pool = this.followers.get(windowMs);
-      if (pool?.limit !== limit) {
+      if (pool?.settings.limit !== limit) {
         const batchSize = Math.min(this.settings.batchSize, Math.ceil(limit / 10));
         pool = new CreditPool(this.coordinator, { ...this.settings, windowMs, limit, batchSize }, null);
-        pool.evictsKeys = true;
+        pool.allowEviction();
         this.followers.set(windowMs, pool);
       }
       return pool;
