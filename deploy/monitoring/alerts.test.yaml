@@ -199,11 +199,17 @@ tests:
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="rolling",problem="holds-version-back",replica="x"}', values: "_x30 1x10" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="forgotten",problem="awaits-activation",replica=""}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="former",problem="not-converted",replica=""}', values: "1x40" }
+      - { series: 'quorate_machine_overdue_tasks{job="app",cluster="c",instance="a",machine="late",kind="timer"}', values: "3x40" }
+      - { series: 'quorate_machine_overdue_tasks{job="app",cluster="c",instance="a",machine="burst",kind="timer"}', values: "0x32 900 0x7" }
+      - { series: 'quorate_machine_failing_tasks{job="app",cluster="c",instance="a",machine="mail",kind="effect"}', values: "1x40" }
+      - { series: 'quorate_machine_failing_tasks{job="app",cluster="c",instance="a",machine="mail",kind="timer"}', values: "0x40" }
     promql_expr_test:
       - expr: 'count by (alertname, machine) (ALERTS{alertstate="firing",alertname=~"QuorateMachine.*"})'
         eval_time: 35m
         exp_samples:
           - { labels: '{alertname="QuorateMachineStopped",machine="seats"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineTasksOverdue",machine="late"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineTasksFailing",machine="mail"}', value: 1 }
           - { labels: '{alertname="QuorateMachineLarge",machine="orders"}', value: 1 }
           - { labels: '{alertname="QuorateMachineDeployStuck",machine="stuck"}', value: 1 }
           - { labels: '{alertname="QuorateMachineDeployStuck",machine="forgotten"}', value: 1 }

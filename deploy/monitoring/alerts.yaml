@@ -266,6 +266,26 @@ groups:
           summary: "The state of the machine {{ $labels.machine }} is near its limit, or beyond it."
           description: "Beyond the limit, commands that grow the state are rejected. Propose commands that remove data. `quorate machine list` shows the size."
 
+      - alert: QuorateMachineTasksOverdue
+        expr: |
+          max by (job, cluster, machine, kind) (quorate_machine_overdue_tasks
+            and on (job, instance) etcd_server_has_leader == 1) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The machine {{ $labels.machine }} has an overdue {{ $labels.kind }}."
+          description: "No running replica has its command or handler, or the replicas cannot keep up. `quorate machine list` shows which."
+
+      - alert: QuorateMachineTasksFailing
+        expr: |
+          max by (job, cluster, machine, kind) (quorate_machine_failing_tasks
+            and on (job, instance) etcd_server_has_leader == 1) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The machine {{ $labels.machine }} has a failing {{ $labels.kind }}."
+          description: "`quorate machine list` shows the error. The task is tried at least once an hour, until it succeeds or `quorate machine drop-task` removes it."
+
       - alert: QuorateMachineDeployStuck
         expr: |
           max by (job, cluster, machine) (quorate_machine_problem{problem=~"holds-version-back|migration-fails|awaits-activation"}

@@ -58,7 +58,9 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     ...["list", "run", "pause", "resume", "cancel", "reschedule", "remove"].map((name) => `schedule ${name}`),
   ],
   "../quorate/machine-status.test.ts": ["machine list"],
-  "command-machine.test.ts": ["get", "log", "activate", "remove"].map((name) => `machine ${name}`),
+  "command-machine.test.ts": ["get", "log", "activate", "drop-task", "remove"].map(
+    (name) => `machine ${name}`,
+  ),
   "command-check.test.ts": ["check perf", "check datascale"],
   "command-registry.test.ts": [
     "register",

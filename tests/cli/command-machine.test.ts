@@ -1,4 +1,4 @@
-/** `machine get|log|activate|remove`, and `export` and `import` of machines, with real replicas. */
+/** `machine get|log|activate|drop-task|remove`, and `export` and `import` of machines, with real replicas. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -72,6 +72,37 @@ describe("machines", () => {
     };
     const state = { value: { $id: 1, $value }, count: 1 };
     assert.deepEqual(await json("machine get kinds"), { name: "kinds", version: 1, state });
+  });
+
+  test("get --tasks lists timers and effects, list reports a failure, and drop-task removes tasks", async (context) => {
+    const code = defineMachine({
+      initial: {},
+      commands: {
+        leave(_, __: undefined, { setTimer, emit }) {
+          setTimer("a\u001b[31m", { afterMs: 3_600_000, command: "leave", input: new Set([1]) });
+          emit("mail", { to: "ada" });
+        },
+      },
+    });
+    const effects = { mail: () => assert.fail("no\nroute") };
+    const machine = await (await replica(context)).machine("tasks", code, { effects });
+    await machine.propose("leave");
+    const failure = /! failing: 1 effect; (effect\/[\w-]+) \(mail\), attempt \d: no\\nroute\n/;
+    const [, effect = ""] = await until(async () => failure.exec(await shell.ok("machine list")));
+    await machine.close();
+    assert.match(
+      await shell.ok("machine get tasks --tasks"),
+      /^TASK +RUNS +DUE +ATTEMPTS +INPUT\neffect\S+ +mail +\S+Z +\d +\{ to: "ada" \}\n {4}! no\\nroute\ntimer\/a\\\w+\[31m +leave +\S+Z +0 +Set\(1\) \{ 1 \}\n$/,
+    );
+    assert.equal(await shell.ok(`machine drop-task tasks ${effect}`), `Dropped ${effect}\n`);
+    const again = await shell.run(`machine drop-task tasks ${effect}`);
+    assert.deepEqual([again.code, again.stdout], [1, ""]);
+    assert.match(again.stderr, /the machine tasks has no task effect\//);
+    const rows = (await json("machine get tasks --tasks")) as { task: string; input: unknown }[];
+    assert.deepEqual(
+      rows.map(({ task, input }) => [task, input]),
+      [["timer/a\u001b[31m", { $set: [1] }]],
+    );
   });
 
   test("get prints a list that is nested deeper than the stack", async (context) => {

@@ -420,7 +420,7 @@ export class Client implements AsyncDisposable {
   machine<State, Commands>(
     name: string,
     definition: Machine<State, Commands>,
-    options: SharedMachineOptions = {},
+    options: SharedMachineOptions<NoInfer<Commands>> = {},
   ): Promise<SharedMachine<State, Commands>> {
     return SharedMachine.open(this.coordinator, name, definition, options);
   }

@@ -114,7 +114,12 @@ export type {
 export type { WatchBatch, WatchEvent, WatchOptions } from "@quorate/etcd-client/subscription";
 export { type Comparison, compare, type Txn, type TxnResult } from "@quorate/etcd-client/txn";
 export type { Watch, WatchResponsesOptions } from "@quorate/etcd-client/watch";
-export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
+export {
+  type CommandContext,
+  defineMachine,
+  type Machine,
+  type SharedCommandContext,
+} from "@quorate/machine/define";
 export { Client } from "./client.ts";
 export { type ClientOptions, clientOptionNames } from "./client-options.ts";
 export { connect, createClient } from "./connect.ts";

@@ -3,6 +3,7 @@
  */
 
 import { ChangeLog, readEntries } from "@quorate/coordination/change-log";
+import { dropTasks } from "@quorate/coordination/drop-tasks";
 import { escapeName } from "@quorate/coordination/key-layout";
 import { MachineKeys } from "@quorate/coordination/machine-keys";
 import {
@@ -31,6 +32,7 @@ import {
   type MachineOutcome,
   readValue,
   StateDecoder,
+  type Task,
 } from "@quorate/machine";
 import { Client } from "./client.ts";
 
@@ -46,6 +48,9 @@ export type CommandRow = {
   readonly input?: unknown;
   readonly outcome: MachineOutcome | null;
 };
+
+/** A timer or an effect, with its input decoded. */
+export type TaskRow = Omit<Task, "input"> & { readonly input: unknown };
 
 /** What {@link MachineTools.activate} has found or brought about. */
 export type Activated = {
@@ -96,6 +101,19 @@ export class MachineTools {
       );
     const { result } = await readCheckpoint(keys, head.checkpoint, revision, new StateDecoder("snapshot"));
     return { version: head.version, state: result.state.value };
+  }
+
+  /** The timers and effects, by their due times. */
+  async readTasks(): Promise<TaskRow[]> {
+    const tasks = (await this.readChanges(null)).state.tasks.list();
+    return tasks
+      .sort((one, other) => one.dueMs - other.dueMs)
+      .map((task) => ({ ...task, input: readValue(new ByteReader(task.input)) }));
+  }
+
+  /** Removes timers and effects by their keys, and resolves to those that have existed. A handler that runs is not stopped. */
+  dropTasks(keys: readonly string[]): Promise<string[]> {
+    return dropTasks(this.keys, keys, (known) => this.readChanges(known));
   }
 
   /** The commands since the checkpoint, oldest first. */
@@ -213,6 +231,25 @@ export class MachineTools {
       `is open on ${namesOf(replicas)}, and would start again from its initial state`,
       `first deploy code that does not open it, or stop the application; ${crashNote}`,
     );
+  }
+
+  /** Brings a log up to date if the store still has its latest entry, and otherwise loads it. */
+  private async readChanges(known: ChangeLog | null): Promise<ChangeLog> {
+    const { keys, client } = this;
+    const { head: stored, tip, revision } = await keys.readEnds();
+    const head = this.parse(stored);
+    if (head.format === 1)
+      throw this.failure(
+        "has the format of Quorate 0.7.0, which has no timers or effects",
+        "convert it with quorate machine activate",
+      );
+    const canResume =
+      known !== null &&
+      (known.tip === head.checkpoint.tip ||
+        (await client.get(keys.prefix + machineKeys.log + known.tip, { revision })) !== null);
+    const log = canResume ? known : await ChangeLog.restore(keys, head, revision);
+    await log.catchUp(tip, revision, () => undefined);
+    return log;
   }
 
   private async readOverview(): Promise<Overview> {

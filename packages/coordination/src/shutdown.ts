@@ -6,7 +6,7 @@
  *
  * | phase | has | is stopped |
  * |---|---|---|
- * | `jobs` | schedules and handlers | at once |
+ * | `jobs` | schedules, their handlers, and machines' timers and effects | at once |
  * | `singletons` | singletons | at once |
  * | `permits` | permits, locks with work, and requests for them | at once |
  * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
@@ -58,9 +58,13 @@ export class Shutdown {
     return Object.values(this.tasks).some(({ size }) => size > 0);
   }
 
+  get isClosing(): boolean {
+    return this.phases.has("jobs");
+  }
+
   /** Registers a task, and returns the function that removes it. Throws ClientError `closed`, `busy`. */
   add(wanted: Phase, task: Task): () => void {
-    const isClosing = this.phases.has("jobs");
+    const { isClosing } = this;
     // A job may request a permit through a queue or a stream, so every request during a job counts as the job's.
     const phase = wanted === "permits" && (isClosing || this.work.hasJobs) ? "work" : wanted;
     const isNew = phase === "work" && isClosing && !this.work.hasJobs;

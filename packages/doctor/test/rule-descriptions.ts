@@ -267,6 +267,10 @@ export const ruleDescriptions: Readonly<
       "The state of a machine is near its size limit, or beyond it.",
       "Propose commands that remove data, or split the machine.",
     ],
+    "stuck-machine-tasks": [
+      "Timers or effects of a state machine fail, or are overdue.",
+      "Correct the cause that `quorate machine list` shows, or give the task up with `quorate machine drop-task NAME TASK`.",
+    ],
     "slow-disk": [
       "A member's disk is slow to sync.",
       "Give the member a faster disk. If the member is the leader, transfer its leadership.",

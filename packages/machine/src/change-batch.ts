@@ -10,15 +10,26 @@ import type { ChangeEntry, EntryCommand } from "./change-entry.ts";
 import { type ChangeRecord, recordChanges } from "./change-record.ts";
 import type { ChangeState } from "./change-state.ts";
 import { rowHeapBytes } from "./command-ledger.ts";
-import type { CommandContext, MachineCommands, MachineVersion } from "./define-machine.ts";
+
+import type { MachineCommands, MachineVersion } from "./define-machine.ts";
+
 import { grownBytes } from "./growth.ts";
 import { type Field, fillFields } from "./initial-fields.ts";
 import { inputChecksum } from "./input-checksum.ts";
 import { logError } from "./logged-error.ts";
 import { readCommand } from "./machine-format.ts";
-import { encodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";
+import {
+  decodeOutcomes,
+  encodeOutcomes,
+  type MachineOutcome,
+  messageOf,
+  type Rejection,
+} from "./machine-outcome.ts";
+import { contextWithTasks } from "./tasks/command-context.ts";
+import { idOf, type Task, taskBytes, taskHeapBytes } from "./tasks/task.ts";
+import { TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 import { draftOf, queryDraft, Transaction } from "./transaction.ts";
-import { Encoder, isPrimitive, writePrimitive } from "./value-codec.ts";
+import { Encoder, isPrimitive, readValue, writePrimitive } from "./value-codec.ts";
 import { type Draft, withClasses } from "./view.ts";
 
 export const resultBytesMax = 1024 * 1024;
@@ -26,7 +37,9 @@ export const changesBytesMax = 64 * 1024 * 1024;
 /** A change of a further object, with its view and its overlay. */
 const changeHeapBytes = 500;
 
-export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex"> & {
+export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex" | "idLifetimeMs"> & {
+  /** Begins the IDs of effects. It must differ between proposers. */
+  readonly idPrefix: string;
   /** The version whose commands run. */
   readonly code: MachineVersion;
   /** The fields of its initial state that the state has not been given. */
@@ -40,16 +53,19 @@ export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex"> &
   readonly isHeapLow?: (bytes: number) => boolean;
 };
 
+/** What one run of a command has brought about. `changes` is null if it has thrown. */
+type Ran = Rejection | { readonly outcome: Uint8Array; readonly changes: Uint8Array | null };
+
 /** Builds one entry of changes from the commands that are added to it. */
 export class ChangeBatch {
   readonly commands: EntryCommand[] = [];
   /** What each command has thrown, by its position. */
   readonly thrown = new Map<number, unknown>();
-  /** About the size of the entry. */
-  bytes = 0;
+  private commandBytes = 0;
   private readonly state: ChangeState;
   private readonly options: BatchOptions;
   private readonly draft: Draft;
+  private readonly tasks: TaskDraft;
   private readonly filling: Uint8Array;
   /** The commands of this batch whose IDs are new. */
   private readonly ids = new Map<string, EntryCommand>();
@@ -62,24 +78,32 @@ export class ChangeBatch {
     this.state = state;
     this.options = options;
     this.draft = draftOf(state.value);
+    this.tasks = new TaskDraft(state.tasks, options.nowMs);
     this.unsettled = fill(this.draft, options.newFields);
     this.filling = this.unsettled?.bytes ?? noBytes;
     this.heapBytes = this.unsettled?.heapBytes ?? 0;
   }
 
-  /** Runs a command from `encodeCommand`. Without bytes, it adds a command that does nothing. */
-  add(encoded: Uint8Array): EntryCommand {
-    const command =
-      encoded.length === 0 ? skipped("", { kind: "returned", value: undefined }) : this.decide(encoded);
+  /** About the size of the entry. */
+  get bytes(): number {
+    return this.commandBytes + this.tasks.addedBytes;
+  }
+
+  /** Runs a command from `encodeCommand`, or takes a step. Without bytes, it adds a command that does nothing. */
+  add(request: Uint8Array | TaskStep): EntryCommand {
+    let command: EntryCommand;
+    if ("kind" in request)
+      command = request.kind === "fire" ? this.fire() : housekeeping(this.tasks.take(request));
+    else command = request.length === 0 ? housekeeping() : this.decide(request);
     const { name, id, outcome, input, changes } = command;
-    this.bytes += name.length + id.length + outcome.length + (input?.length ?? 0) + changes.length;
+    this.commandBytes += name.length + id.length + outcome.length + (input?.length ?? 0) + changes.length;
     this.commands.push(command);
     return command;
   }
 
   entry({ proposer, serial, replica }: Pick<ChangeEntry, "proposer" | "serial" | "replica">): ChangeEntry {
-    const { ageMs, nowMs, firstIndex, newFields } = this.options;
-    const { heapBytes, freedBytes, filling, commands } = this;
+    const { ageMs, nowMs, firstIndex, idLifetimeMs, newFields } = this.options;
+    const { freedBytes, filling, commands, tasks } = this;
     const fields = newFields.map(({ id }) => id);
     return {
       proposer,
@@ -88,16 +112,18 @@ export class ChangeBatch {
       ageMs,
       nowMs,
       firstIndex,
-      heapBytes,
+      heapBytes: this.heapBytes + tasks.heapBytes,
       freedBytes,
       fields,
       filling,
+      idLifetimeMs,
+      tasks: tasks.encode(),
       commands,
     };
   }
 
   private get roomBytes(): number {
-    return this.options.roomBytes - this.heapBytes - this.idHeapBytes;
+    return this.options.roomBytes - this.heapBytes - this.idHeapBytes - this.tasks.heapBytes;
   }
 
   private decide(encoded: Uint8Array): EntryCommand {
@@ -115,14 +141,7 @@ export class ChangeBatch {
     // A command that shrinks a full state may have an ID too.
     const hasMemory = this.roomBytes > 0 || ledger.heapBytes + this.idHeapBytes < this.options.spareBytes / 2;
     if (id !== "" && !ledger.hasRoom(id, ageMs, hasMemory)) return rejected(name, "ids-full");
-    const ran = withClasses(
-      () => this.run(name, input),
-      () => {
-        this.thrown.delete(this.commands.length);
-        // The first run may have changed its input.
-        return this.run(name, readCommand(new ByteReader(encoded)).input);
-      },
-    );
+    const ran = this.run(name, input, () => readCommand(new ByteReader(encoded)).input, null);
     if (typeof ran === "string") return rejected(name, ran);
     const { outcome, changes } = ran;
     const command = { name, outcome, id, check, input: changes && inputBytes, changes: changes ?? noBytes };
@@ -133,19 +152,63 @@ export class ChangeBatch {
     return command;
   }
 
-  /** `changes` is null if the command has thrown. */
-  private run(name: string, input: unknown): Rejection | { outcome: Uint8Array; changes: Uint8Array | null } {
-    const { code, firstIndex, nowMs, isFull } = this.options;
-    const context: CommandContext = { index: firstIndex + this.commands.length, nowMs };
+  /** Runs the command of the next timer that is due, and removes that timer with it. A failure's outcome names the timer. */
+  private fire(): EntryCommand {
+    const timer = this.tasks.nextTimer(this.options.code.commands);
+    if (timer === null) return housekeeping();
+    const { name, input } = timer;
+    const readInput = (): unknown => readValue(new ByteReader(input));
+    const ran = this.run(name, readInput(), readInput, timer);
+    if (typeof ran !== "string" && ran.changes !== null)
+      return { name, outcome: ran.outcome, id: "", check: 0, input, changes: ran.changes };
+    const thrown =
+      typeof ran === "string"
+        ? ({ kind: "threw", message: `it was rejected as ${ran}` } as const)
+        : (decodeOutcomes(ran.outcome)[0] as MachineOutcome & { kind: "threw" });
+    this.tasks.fail(timer, timer.attempts + 1, thrown.message);
+    return skipped(name, {
+      ...thrown,
+      message: `the command ${name} of the timer ${idOf(timer)} failed: ${thrown.message}`,
+    });
+  }
+
+  private run(name: string, input: unknown, readInput: () => unknown, timer: Task | null): Ran {
+    return withClasses(
+      () => this.runOnce(name, input, timer),
+      () => {
+        this.thrown.delete(this.commands.length);
+        // The first run may have changed its input.
+        return this.runOnce(name, readInput(), timer);
+      },
+    );
+  }
+
+  private runOnce(name: string, input: unknown, timer: Task | null): Ran {
+    const { code, firstIndex, nowMs, isFull, idPrefix } = this.options;
+    const tasks = new Map<string, Task | null>();
+    if (timer !== null) tasks.set(timer.key, null);
     // Near the limit, a command that does not fit may still replace or remove as much as it adds.
     const isNear = isFull || this.roomBytes <= 2 * this.options.spareBytes;
     this.unsettled?.settle();
     this.unsettled = null;
     let isOverrun = false;
-    const transaction = new Transaction(this.draft, isNear, (changes) => {
-      isOverrun ||= this.options.isHeapLow?.(changes * changeHeapBytes) === true;
+    const checkMemory = (bytes: number): void => {
+      isOverrun ||= this.options.isHeapLow?.(bytes) === true;
       if (isOverrun) throw new RangeError("the command has changed too many objects for the heap");
-    }).trackOrigins();
+    };
+    const transaction = new Transaction(this.draft, isNear, (changes) =>
+      checkMemory(changes * changeHeapBytes),
+    ).trackOrigins();
+    const index = firstIndex + this.commands.length;
+    const context = contextWithTasks({
+      index,
+      nowMs,
+      transaction,
+      commands: code.commands,
+      idPrefix,
+      changes: tasks,
+      checkMemory,
+    });
     try {
       const result = insideCommand(() =>
         transaction.run((state) =>
@@ -157,14 +220,17 @@ export class ChangeBatch {
       if (isPrimitive(result)) writePrimitive(outcome, result);
       else new Encoder(outcome, [["the result", result]], transaction.rules).writeAll(resultBytesMax);
       if (outcome.length > resultBytesMax) return "large-result";
-      const record = recordChanges(transaction, changesBytesMax);
+      const tasksBytes = this.tasks.growthOf(tasks, taskBytes);
+      const record =
+        tasksBytes > changesBytesMax ? null : recordChanges(transaction, changesBytesMax - tasksBytes);
       if (record === null) return "large-changes";
       const grown = isNear ? grownBytes(transaction.growth()) : 1;
-      const fits =
-        !isFull && this.roomBytes > 0 && record.heapBytes <= this.roomBytes + this.options.spareBytes;
-      if (grown > 0 && !fits) return isFull ? "full" : "no-memory";
+      const heapBytes = record.heapBytes + this.tasks.growthOf(tasks, taskHeapBytes);
+      const fits = !isFull && this.roomBytes > 0 && heapBytes <= this.roomBytes + this.options.spareBytes;
+      if ((!isNear || grown + tasksBytes > 0) && !fits) return isFull ? "full" : "no-memory";
+      for (const [key, task] of tasks) this.tasks.put(key, task);
       this.heapBytes += grown > 0 ? record.heapBytes : grown;
-      this.freedBytes -= Math.min(0, grown);
+      if (isNear) this.freedBytes -= Math.min(0, grown + tasksBytes);
       this.unsettled = record;
       return { outcome: outcome.view(), changes: record.bytes };
     } catch (thrown) {
@@ -208,6 +274,10 @@ function fill(draft: Draft, fields: readonly Field[]): ChangeRecord | null {
 function skipped(name: string, outcome: MachineOutcome | Uint8Array): EntryCommand {
   const bytes = outcome instanceof Uint8Array ? outcome : encodeOutcomes([outcome]);
   return { name, outcome: bytes, id: "", check: 0, input: null, changes: noBytes };
+}
+
+function housekeeping(value?: unknown): EntryCommand {
+  return skipped("", { kind: "returned", value });
 }
 
 function rejected(name: string, reason: Rejection): EntryCommand {

@@ -1,7 +1,7 @@
 /**
  * One replica's state of a shared machine. Only entries of the log change it, and they need none of the application's code.
  *
- * A checkpoint is a snapshot of `machine-format.ts`, whose value is a pair: the state, and the IDs of its fields.
+ * A checkpoint is a snapshot of `machine-format.ts`, whose value is a list: the state, the IDs of its fields, and its tasks if it has any.
  */
 
 import type { DecodedEntry } from "./change-entry.ts";
@@ -12,6 +12,8 @@ import { type Field, fillFields } from "./initial-fields.ts";
 import { frameLedger, StateDecoder, type StateEncoder } from "./machine-format.ts";
 import { type Migration, stepSizeMax, stepSizes } from "./migration.ts";
 import { StateReaders } from "./state-readers.ts";
+import type { Task } from "./tasks/task.ts";
+import { TaskTable } from "./tasks/task-table.ts";
 
 /** Encodes a state as it was at one moment. `next` returns null at the end, and the sizes are those of the state so far. */
 export type CheckpointReader = {
@@ -27,19 +29,20 @@ export class ChangeState {
   readonly fields: Set<string>;
   /** Its clock is the entries' age. */
   readonly ledger: CommandLedger;
+  readonly tasks: TaskTable;
   private readonly readers: StateReaders;
 
   /** If the value belongs to another state too, pass that one's `readers`. */
   constructor(
     value: object,
     fields: Iterable<string>,
-    ledger = new CommandLedger(),
-    readers = new StateReaders(stepSizeMax),
+    { ledger = new CommandLedger(), tasks = new TaskTable(), readers = new StateReaders(stepSizeMax) } = {},
   ) {
     this.readers = readers;
     this.value = value;
     this.fields = new Set(fields);
     this.ledger = ledger;
+    this.tasks = tasks;
   }
 
   /** Decodes a checkpoint whose chunks may be split anywhere. `finish` throws FormatError. */
@@ -49,8 +52,12 @@ export class ChangeState {
       write: (chunk) => decoder.write(chunk),
       finish() {
         const { state, ledger } = decoder.finish();
-        const [value, fields] = state.value as readonly [object, readonly string[]];
-        return new ChangeState(value, fields, ledger);
+        const [value, fields, tasks] = state.value as readonly [
+          object,
+          readonly string[],
+          (readonly Task[])?,
+        ];
+        return new ChangeState(value, fields, { ledger, tasks: new TaskTable(tasks) });
       },
     };
   }
@@ -67,8 +74,9 @@ export class ChangeState {
     apply(entry.filling);
     for (const { id, check, outcome, changes } of entry.commands) {
       apply(changes);
-      if (id !== "") ledger.record(id, check, new Uint8Array(outcome));
+      if (id !== "") ledger.record(id, check, new Uint8Array(outcome), entry.idLifetimeMs);
     }
+    if (entry.tasks.length > 0) this.tasks.apply(entry.tasks);
     ledger.index = entry.firstIndex + entry.commands.length - 1;
     ledger.recordBatch(entry.proposer, entry.serial, new Uint8Array(entry.outcomes));
   }
@@ -81,7 +89,8 @@ export class ChangeState {
   }
 
   checkpoint(): CheckpointReader {
-    const encoder = this.readers.snapshotOf({ version: 0, value: [this.value, [...this.fields]] }, 0);
+    const value = [this.value, [...this.fields], ...(this.tasks.size > 0 ? [this.tasks.list()] : [])];
+    const encoder = this.readers.snapshotOf({ version: 0, value }, 0);
     return checkpointReader(frameLedger(this.ledger.encode()), encoder, stepSizes(stepSizeMax));
   }
 }

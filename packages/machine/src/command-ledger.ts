@@ -3,17 +3,18 @@
  *
  * ```
  *  first block   clock, index
- *  other blocks  rows: flag (a proposer's row), key, time, check, outcome as a block
+ *  other blocks  rows: kind (0: an ID, 1: a proposer, 2: an ID with another lifetime) [, that lifetime], key, time, check, outcome as a block
  * ```
  */
 
 import { ByteWriter } from "@quorate/foundation/bytes";
-import { ByteReader } from "@quorate/foundation/record-reader";
+import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 
 /** How far the clocks of replicas may differ. */
 export const clockSkewMsMax = 30_000;
-/** Ten minutes, even between the slowest clock and the fastest. */
-export const outcomeLifetimeMs = 600_000 + 2 * clockSkewMsMax;
+/** For how long a repeated ID is recognized, unless the program chooses a longer time. */
+export const idRetentionMsDefault = 600_000;
+export const outcomeLifetimeMs = lifetimeOf(idRetentionMsDefault);
 /** The longest `id` of a command. */
 export const idLengthMax = 200;
 /** Beyond this size of the rows, commands with new IDs must not be proposed. */
@@ -30,10 +31,16 @@ export type LedgerRow = {
   /** The ID, or the proposer. */
   readonly key: string;
   readonly atMs: number;
+  readonly lifetimeMs: number;
   /** A checksum of the command and its input, or the batch's serial number. */
   readonly check: number;
   readonly outcome: Uint8Array;
 };
+
+/** The IDs of one lifetime, from `oldest` on, by age. A Map finds its first entry slowly after many deletions. */
+type IdQueue = { rows: LedgerRow[]; oldest: number };
+
+const RowKind = { id: 0, batch: 1, lastingId: 2 } as const;
 
 /** Keeps a machine's clock, and the outcomes by which a repeated command is recognized. */
 export class CommandLedger {
@@ -44,9 +51,8 @@ export class CommandLedger {
   private bytes = 0;
   private batchBytes = 0;
   private readonly ids = new Map<string, LedgerRow>();
-  /** The rows of `ids` from `oldest` on, by age. A Map finds its first entry slowly after many deletions. */
-  private queue: LedgerRow[] = [];
-  private oldest = 0;
+  /** The rows of `ids`, by lifetime. */
+  private readonly queues = new Map<number, IdQueue>();
   /** By age. */
   private readonly batches = new Map<string, LedgerRow>();
 
@@ -63,13 +69,14 @@ export class CommandLedger {
     if (isFirst) return void ([this.nowMs, this.index] = [reader.varint(), reader.varint()]);
     const rows: (readonly [boolean, LedgerRow])[] = [];
     while (reader.remaining > 0) {
-      const [isBatch, key, atMs, check] = [
-        reader.flag(),
-        reader.exactText(),
-        reader.varint(),
-        reader.varint(),
-      ];
-      rows.push([isBatch, { key, atMs, check, outcome: new Uint8Array(reader.block()) }]);
+      const kind = reader.u8();
+      if (kind > RowKind.lastingId) throw new FormatError(`a row of the ledger has the unknown kind ${kind}`);
+      const lifetimeMs = kind === RowKind.lastingId ? reader.varint() : outcomeLifetimeMs;
+      const [key, atMs, check] = [reader.exactText(), reader.varint(), reader.varint()];
+      rows.push([
+        kind === RowKind.batch,
+        { key, atMs, lifetimeMs, check, outcome: new Uint8Array(reader.block()) },
+      ]);
     }
     for (const [isBatch, row] of rows)
       if (isBatch) this.addBatch(row);
@@ -83,21 +90,23 @@ export class CommandLedger {
 
   /** Whether {@link advance} to this time would forget an ID. */
   hasExpiredIds(stampMs: number): boolean {
-    const first = this.queue[this.oldest];
-    return first !== undefined && isExpired(first, stampMs);
+    for (const { rows, oldest } of this.queues.values())
+      if (isExpired(rows[oldest] as LedgerRow, stampMs)) return true;
+    return false;
   }
 
   /** Moves the clock forward to a proposer's time, and forgets old outcomes. */
   advance(stampMs: number): void {
     if (stampMs <= this.nowMs) return;
     this.nowMs = stampMs;
-    for (let row = this.queue[this.oldest]; row && isExpired(row, stampMs); row = this.queue[++this.oldest]) {
-      this.ids.delete(row.key);
-      this.bytes -= sizeOf(row);
-    }
-    if (2 * this.oldest > this.queue.length) {
-      this.queue = this.queue.slice(this.oldest);
-      this.oldest = 0;
+    for (const [lifetimeMs, queue] of this.queues) {
+      const { rows } = queue;
+      for (let row = rows[queue.oldest]; row && isExpired(row, stampMs); row = rows[++queue.oldest]) {
+        this.ids.delete(row.key);
+        this.bytes -= sizeOf(row);
+      }
+      if (queue.oldest === rows.length) this.queues.delete(lifetimeMs);
+      else if (2 * queue.oldest > rows.length) [queue.rows, queue.oldest] = [rows.slice(queue.oldest), 0];
     }
     for (const row of this.batches.values()) {
       if (!isExpired(row, stampMs)) break;
@@ -112,8 +121,8 @@ export class CommandLedger {
   }
 
   /** Records the outcome of an ID that has none. */
-  record(id: string, check: number, outcome: Uint8Array): void {
-    this.add({ key: id, atMs: this.nowMs, check, outcome });
+  record(id: string, check: number, outcome: Uint8Array, lifetimeMs = outcomeLifetimeMs): void {
+    this.add({ key: id, atMs: this.nowMs, lifetimeMs, check, outcome });
   }
 
   /** Whether a command with this ID may be proposed at this time. Error texts differ between engines, so the log must not depend on it. */
@@ -131,13 +140,22 @@ export class CommandLedger {
   }
 
   recordBatch(proposer: string, serial: number, outcomes: Uint8Array): void {
-    this.addBatch({ key: proposer, atMs: this.nowMs, check: serial, outcome: outcomes });
+    this.addBatch({
+      key: proposer,
+      atMs: this.nowMs,
+      lifetimeMs: outcomeLifetimeMs,
+      check: serial,
+      outcome: outcomes,
+    });
   }
 
   /** Returns the ledger as it is now, in blocks that are not empty and take about a millisecond each. */
   encode(): Generator<Uint8Array, void, undefined> {
     const first = new ByteWriter().varint(this.nowMs).varint(this.index).copy();
-    return encodeRows(first, this.queue.slice(this.oldest), [...this.batches.values()]);
+    // Replicas whose queues have begun in another order must store the same bytes.
+    const queues = [...this.queues].sort(([one], [other]) => one - other);
+    const ids = ([] as LedgerRow[]).concat(...queues.map(([, { rows, oldest }]) => rows.slice(oldest)));
+    return encodeRows(first, ids, [...this.batches.values()]);
   }
 
   private addBatch(row: LedgerRow): void {
@@ -153,9 +171,16 @@ export class CommandLedger {
 
   private add(row: LedgerRow): void {
     this.ids.set(row.key, row);
-    this.queue.push(row);
+    const queue = this.queues.get(row.lifetimeMs);
+    if (queue === undefined) this.queues.set(row.lifetimeMs, { rows: [row], oldest: 0 });
+    else queue.rows.push(row);
     this.bytes += sizeOf(row);
   }
+}
+
+/** How long a ledger keeps an ID, so that it lasts for its retention even between the slowest clock and the fastest. */
+export function lifetimeOf(retentionMs: number): number {
+  return retentionMs + 2 * clockSkewMsMax;
 }
 
 /** Why a value cannot be the `id` of a command; null if it can. */
@@ -171,7 +196,7 @@ export function majorityTimeMs(clocksMs: readonly number[]): number {
 }
 
 function isExpired(row: LedgerRow, nowMs: number): boolean {
-  return nowMs - row.atMs > outcomeLifetimeMs;
+  return nowMs - row.atMs > row.lifetimeMs;
 }
 
 function sizeOf({ key, outcome }: LedgerRow): number {
@@ -188,13 +213,10 @@ function* encodeRows(
     for (let at = 0; at < rows.length;) {
       const writer = new ByteWriter();
       for (const end = Math.min(rows.length, at + rowsPerBlock); at < end && writer.length < blockBytesMax;) {
-        const { key, atMs, check, outcome } = rows[at++] as LedgerRow;
-        writer
-          .flag(rows === batches)
-          .text(key)
-          .varint(atMs)
-          .varint(check)
-          .block(outcome);
+        const { key, atMs, lifetimeMs, check, outcome } = rows[at++] as LedgerRow;
+        if (lifetimeMs !== outcomeLifetimeMs) writer.u8(RowKind.lastingId).varint(lifetimeMs);
+        else writer.u8(rows === batches ? RowKind.batch : RowKind.id);
+        writer.text(key).varint(atMs).varint(check).block(outcome);
       }
       yield writer.detach();
     }

@@ -5,6 +5,24 @@
 
 import { definiteError } from "@quorate/foundation/member-error";
 
+/** Any names, with any inputs. */
+type Untyped = Record<string, unknown>;
+
+/** For each name, a timer with its input. */
+type TimerOf<Timers> = {
+  [Name in keyof Timers & string]: {
+    readonly afterMs: number;
+    readonly command: Name;
+  } & (undefined extends Timers[Name] ? { readonly input?: Timers[Name] } : { readonly input: Timers[Name] });
+}[keyof Timers & string];
+
+/** For each name, the arguments of `emit`. */
+type EmitArguments<Effects> = {
+  [Name in keyof Effects & string]: undefined extends Effects[Name]
+    ? [name: Name, input?: Effects[Name]]
+    : [name: Name, input: Effects[Name]];
+}[keyof Effects & string];
+
 /** What a command knows besides the state and its input. */
 export type CommandContext = {
   /** The command's position in the log. It is unique and rises, so it can serve as an ID or a fencing token. */
@@ -17,12 +35,69 @@ export type CommandContext = {
 };
 
 /**
+ * The context of a command of `cluster.machine`, with which it can leave work for later. The three functions take effect together with the
+ * command's changes, or not at all. With `startMember`, they throw. `Effects` and `Timers` give the type of the input for each effect's name,
+ * and for each command that a timer runs. The compiler then checks the calls, those commands and the handlers.
+ */
+export type SharedCommandContext<Effects = Untyped, Timers = Untyped> = CommandContext & {
+  /**
+   * Runs a command with a copy of `input`, once, when `nowMs` has advanced by `afterMs`. It replaces a timer with the same key, which has
+   * up to 200 characters. A command that throws is tried again, after a second at first and an hour at most.
+   * @throws TypeError or RangeError if the machine lacks the command, or an argument is invalid or exceeds 1 MiB
+   */
+  readonly setTimer: (key: string, timer: TimerOf<Timers>) => void;
+  /** Removes the timer with this key, if there is one. */
+  readonly clearTimer: (key: string) => void;
+  /**
+   * Delivers a copy of `input` at least once, to the handler with this name in the option `effects` of some replica.
+   * @throws TypeError or RangeError if an argument is invalid or exceeds 1 MiB
+   */
+  readonly emit: (...effect: EmitArguments<Effects>) => void;
+};
+
+/** The arguments that a command's declared context takes in one of its functions. */
+type ArgumentsOf<Command, Key extends "emit" | "setTimer"> = Command extends (
+  state: never,
+  input: never,
+  context: infer Context,
+) => unknown
+  ? Context extends Readonly<Record<Key, (...values: infer Values) => void>>
+    ? Values
+    : never
+  : never;
+
+/** The inputs of the effects that the commands' contexts declare, by name. */
+export type DeclaredEffects<Commands> = {
+  [Effect in ArgumentsOf<Commands[keyof Commands], "emit"> as string extends Effect[0]
+    ? never
+    : Effect[0] & string]: Effect[1];
+};
+
+/** The command of a declared timer, if the machine lacks it or it takes another input. */
+type MisfitTimer<Timer, Commands> = Timer extends { readonly command: infer Name extends string }
+  ? string extends Name
+    ? never
+    : Name extends keyof Commands
+      ? Commands[Name] extends (state: never, input: Timer[keyof Timer & "input"], context: never) => unknown
+        ? never
+        : Name
+      : Name
+  : never;
+
+type MisfitTimers<Commands> = MisfitTimer<ArgumentsOf<Commands[keyof Commands], "setTimer">[1], Commands>;
+
+/** An error message, unless all declared timers fit their commands. */
+type FittingTimers<Commands> = [MisfitTimers<Commands>] extends [never]
+  ? unknown
+  : `a timer is declared for the command ${MisfitTimers<Commands>}, which is missing or takes another input`;
+
+/**
  * Commands by name. A command is synchronous, changes the state in place and returns its result. If it throws, its changes are discarded.
  * It may run several times, so it must change nothing else. With `startMember`, every member runs it, so it must also be deterministic:
  * take the time from its context, and pass random numbers in its input.
  */
 export type MachineCommands<State> = {
-  readonly [name: string]: (state: State, input: never, context: CommandContext) => unknown;
+  readonly [name: string]: (state: State, input: never, context: SharedCommandContext) => unknown;
 };
 
 /** The input of a command; `undefined` if it takes none. */
@@ -84,7 +159,7 @@ export type Machine<State, Commands> = MachineVersion & {
     readonly migrate?: (state: State) => Generator<unknown, Next, undefined> | Next;
     readonly commands: NextCommands &
       MachineCommands<NoInfer<Next>> &
-      NoInfer<SameSignatures<Commands, NextCommands>>;
+      NoInfer<SameSignatures<Commands, NextCommands> & FittingTimers<NextCommands>>;
   }): Machine<Next, NextCommands>;
 };
 
@@ -97,7 +172,7 @@ export type MachineSpec<State, Commands> = {
   readonly name?: string;
   /** The state of a new cluster, at most 64 KiB when encoded. It is copied. `cluster.machine` adds its new fields to a stored state; `startMember` ignores it after the first command. */
   readonly initial: State;
-  readonly commands: Commands;
+  readonly commands: Commands & NoInfer<FittingTimers<Commands>>;
   /**
    * Default 1. Set it to remove the code of earlier versions, after the cluster has switched to this one. A member whose data still
    * need an earlier version rejects this code at its start.

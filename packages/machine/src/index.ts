@@ -10,6 +10,8 @@ export {
   CommandLedger,
   clockSkewMsMax,
   findIdProblem,
+  idRetentionMsDefault,
+  lifetimeOf,
   majorityTimeMs,
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
@@ -27,5 +29,12 @@ export {
   OutcomeComparison,
   type Topic,
 } from "./outcome-comparison.ts";
+
+export { contextWithoutTasks } from "./tasks/command-context.ts";
+export { DueQueue } from "./tasks/due-queue.ts";
+export { claimMs, idOf, kindOf, type Task, type TaskKind } from "./tasks/task.ts";
+export { type Claim, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
+export { TaskTable } from "./tasks/task-table.ts";
+
 export { runQuery } from "./transaction.ts";
 export { copyValue, readValue, writeValue } from "./value-codec.ts";

@@ -13,10 +13,10 @@ import { ChangeState, type CheckpointReader, checkpointReader } from "./change-s
 import { claimOf, encodeClaim } from "./command-claim.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import {
-  type CommandContext,
   isMachine,
   type MachineCommands,
   type MachineVersion,
+  type SharedCommandContext,
   versionsOf,
 } from "./define-machine.ts";
 import { EffectChecksum } from "./effect-checksum.ts";
@@ -46,6 +46,7 @@ import {
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import { OutcomeComparison } from "./outcome-comparison.ts";
 import { StateReaders } from "./state-readers.ts";
+import { contextWithoutTasks } from "./tasks/command-context.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
 import { withClasses, withoutStackCheck } from "./view.ts";
@@ -242,9 +243,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       return first.check === check
         ? (decodeOutcomes(first.outcome)[0] as MachineOutcome)
         : { kind: "rejected", reason: "id-reused" };
-    const context = hasTime
+    const fields = hasTime
       ? { index, nowMs: this.ledger.nowMs }
-      : (Object.defineProperty({ index }, "nowMs", missingTime) as CommandContext);
+      : Object.defineProperty({ index }, "nowMs", missingTime);
+    const context = contextWithoutTasks(fields);
     const run = (given = command): MachineOutcome => this.run(given, context, accepts, compared?.checksum);
     // Members of 0.7.0 may run the entries that precede the first mark. A first run may have changed its input.
     const outcome =
@@ -275,7 +277,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   /** The present state and ledger, as the first checkpoint of a log of changes. */
   convert(fields: readonly string[]): CheckpointReader {
-    return new ChangeState(this.state.value, fields, this.ledger, this.readers).checkpoint();
+    return new ChangeState(this.state.value, fields, {
+      ledger: this.ledger,
+      readers: this.readers,
+    }).checkpoint();
   }
 
   restore(): SnapshotWriter {
@@ -301,7 +306,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   private run(
     { name, input }: LoggedCommand,
-    context: CommandContext,
+    context: SharedCommandContext,
     accepts: ((changes: Changes) => boolean) | undefined,
     checksum: EffectChecksum | undefined,
   ): MachineOutcome {

@@ -18,6 +18,7 @@ import {
   copyValue,
   copyValues,
   describeKey,
+  isLeaf,
   isPrimitive,
   type Leaf,
   type NamedValue,
@@ -113,6 +114,20 @@ export class Transaction {
 
   get state(): object {
     return this.draft.state;
+  }
+
+  /** Whether the function is still running. */
+  get isRunning(): boolean {
+    return this.journal.isOpen;
+  }
+
+  /** Like {@link rules}, while the function runs: its changes to dates and bytes are not in the draft yet. */
+  get presentRules(): CopyRules {
+    const changed = (value: object): Contents | undefined => {
+      const copy = isLeaf(value) ? this.viewOf(value)?.handle : undefined;
+      return copy === undefined ? this.changed(value) : { keys: null, values: [copy] };
+    };
+    return { unwrap: this.unwrap, changed };
   }
 
   /** The result may hold proxies, so it must be read with {@link rules}. */

@@ -17,6 +17,7 @@ import {
   encodeChangeEntry,
   encodeCommand,
   fieldsOf,
+  outcomeLifetimeMs,
   queryWithFields,
   reviveError,
   writeValue,
@@ -44,6 +45,8 @@ function record(state: ChangeState, works: readonly Work[], options: Options = {
     ageMs: 0,
     nowMs: 1,
     firstIndex: 1,
+    idLifetimeMs: outcomeLifetimeMs,
+    idPrefix: "a",
     ...limits,
     ...options,
   });

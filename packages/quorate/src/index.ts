@@ -37,7 +37,12 @@ export type {
 export type { Server } from "@quorate/daemon";
 export { ClientError, type ClientErrorCode } from "@quorate/etcd-client/error";
 export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
-export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
+export {
+  type CommandContext,
+  defineMachine,
+  type Machine,
+  type SharedCommandContext,
+} from "@quorate/machine/define";
 export { type DiskMachine, type DiskMachineSpec, defineDiskMachine } from "@quorate/machine/define-disk";
 export type { DiskMember, MachineMember, MachineSession } from "@quorate/machine-member";
 export type { StartDiskSettings, StartMachineSettings } from "@quorate/machine-member/node";

@@ -14,9 +14,11 @@ import {
   encodeChangeEntry,
   type Field,
   findNewFields,
+  lifetimeOf,
   type Migration,
   MigrationQueue,
   queryWithFields,
+  type TaskTable,
 } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
 import { ChangeLog, effectsOf, readEntry } from "./change-log.ts";
@@ -118,6 +120,10 @@ export class ChangeReplica implements LocalState {
     return this.log.state.ledger;
   }
 
+  get tasks(): TaskTable {
+    return this.log.state.tasks;
+  }
+
   get nowMs(): number {
     return this.log.nowMs;
   }
@@ -217,12 +223,14 @@ export class ChangeReplica implements LocalState {
       ageMs,
       nowMs: Math.max(log.nowMs, stampMs),
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
+      idLifetimeMs: lifetimeOf(context.idRetentionMs),
+      idPrefix: context.keys.id,
       isFull: this.head.checkpoint.stateBytes > stateBytesMax,
       ...context.memory,
       isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),
     });
-    for (const { name, bytes } of commands) {
-      const { changes, outcome, input } = batch.add(bytes);
+    for (const { bytes, step } of commands) {
+      const { name, changes, outcome, input } = batch.add(step ?? bytes);
       const size = changes.length + outcome.length;
       if (input !== null && size > largeCommandBytes + 2 * input.length)
         context.warn(

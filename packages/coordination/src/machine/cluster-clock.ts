@@ -95,6 +95,11 @@ export class ClusterClock {
     throw new ClientError("failed-precondition", text, { remedy: "synchronize the clocks" });
   }
 
+  /** About what {@link stampMs} would return, without asking anybody. */
+  estimateMs(): number {
+    return this.context.coordinator.wallMs() - (this.isTestTime ? 0 : (this.latest?.errorMs ?? 0));
+  }
+
   /** Called when no command waits. */
   rest(): void {
     this.doubtedSinceMs = null;

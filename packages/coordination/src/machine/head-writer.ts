@@ -6,14 +6,7 @@ import type { Compare } from "@quorate/etcd-api";
 import { ClientError } from "@quorate/etcd-client/error";
 import { op } from "@quorate/etcd-client/operation";
 import { compare } from "@quorate/etcd-client/txn";
-import {
-  ChangeState,
-  type CheckpointReader,
-  CommandLedger,
-  fieldsOf,
-  MachineRunner,
-  messageOf,
-} from "@quorate/machine";
+import { ChangeState, type CheckpointReader, fieldsOf, MachineRunner, messageOf } from "@quorate/machine";
 import type { ChangeReplica } from "./change-replica.ts";
 import type { InputReplica } from "./input-replica.ts";
 import type { LocalState } from "./local-state.ts";
@@ -69,7 +62,6 @@ export class HeadWriter {
     const state = new ChangeState(
       value,
       fieldsOf(value).map(({ id }) => id),
-      new CommandLedger(),
     );
     return this.replaceState(null, version, state.checkpoint(), limits);
   }
@@ -106,7 +98,7 @@ export class HeadWriter {
     return this.replaceState(
       state,
       code.newest.version,
-      new ChangeState(value, fields, state.ledger).checkpoint(),
+      new ChangeState(value, fields, { ledger: state.ledger, tasks: state.tasks }).checkpoint(),
       limits,
     );
   }

@@ -15,8 +15,10 @@ import {
   copyValue,
   decodeBatch,
   encodeBatch,
+  idRetentionMsDefault,
   MachineRunner,
   MigrationQueue,
+  TaskTable,
 } from "@quorate/machine";
 import {
   type Attempt,
@@ -30,7 +32,7 @@ import {
   type PreparedEntry,
 } from "./local-state.ts";
 import type { MachineContext } from "./machine-context.ts";
-import { idsFullError, inactiveError } from "./machine-errors.ts";
+import { activateRemedy, idsFullError, inactiveError } from "./machine-errors.ts";
 import type { StoredEnds } from "./machine-keys.ts";
 import {
   epochPrefix,
@@ -46,6 +48,7 @@ const heapFactor = 5;
 
 /** Migration: follows a log in format 1 by running the commands in it. */
 export class InputReplica implements LocalState {
+  readonly tasks = new TaskTable();
   readonly runner: MachineRunner;
   readonly migrations: MigrationQueue;
   /** A replica that cannot run the log stops instead. */
@@ -231,6 +234,12 @@ export class InputReplica implements LocalState {
   ): ClientError | null {
     const { context, runner, head } = this;
     if (!runner.has(name)) return inactiveError(context, `the command ${name}`, replicas);
+    if (id !== undefined && context.idRetentionMs !== idRetentionMsDefault)
+      return new ClientError(
+        "failed-precondition",
+        `${context.subject} has the format of Quorate 0.7.0, which keeps IDs for ten minutes only`,
+        { remedy: `remove the option idRetentionMs, or convert the machine: ${activateRemedy}` },
+      );
     const lacking = replicas.find(({ commands }) => commands[head.version]?.includes(name) === false);
     if (lacking !== undefined)
       return new ClientError(

@@ -5,7 +5,7 @@
 import type { Compare } from "@quorate/etcd-api";
 import type { ClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
-import type { CommandLedger, MachineOutcome, MigrationQueue } from "@quorate/machine";
+import type { CommandLedger, MachineOutcome, MigrationQueue, TaskStep, TaskTable } from "@quorate/machine";
 import type { StoredEnds } from "./machine-keys.ts";
 import type { MachineHead, ReplicaRecord } from "./machine-layout.ts";
 import type { PendingWrite } from "./stored-chunks.ts";
@@ -18,11 +18,12 @@ export const logBytesMin = 256 * 1024;
 export const batchBytesMax = 256 * 1024;
 export const batchCommandsMax = 1_000;
 
-/** A command from `encodeCommand`. One without a name and bytes does nothing. */
+/** A command from `encodeCommand`. One without a name and bytes takes its `step`, or does nothing. */
 export type EncodedCommand = {
   readonly name: string;
   readonly id: string | undefined;
   readonly bytes: Uint8Array;
+  readonly step?: TaskStep;
 };
 
 /** A command that has taken effect. */
@@ -73,6 +74,8 @@ export type LocalState = {
   /** How many entries the machine has had. */
   readonly position: number;
   readonly ledger: CommandLedger;
+  /** Format 1 has none. */
+  readonly tasks: TaskTable;
   /** That of the latest command. */
   readonly nowMs: number;
   /** The active version. */

@@ -8,6 +8,7 @@ import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { setDeadline } from "@quorate/foundation";
 import { conflictOf } from "@quorate/foundation/machine-conflict";
+import { idRetentionMsDefault } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
 import { MachineCode } from "./machine-code.ts";
@@ -27,6 +28,12 @@ export function mayPass(error: ClientError): boolean {
   return error.isTransient || isUnreachable(error);
 }
 
+type ContextOptions = {
+  readonly onError?: ErrorListener;
+  readonly idRetentionMs?: number | undefined;
+  readonly effects?: object | undefined;
+};
+
 /** The dependencies that the parts of one shared machine get instead of their owner. */
 export class MachineContext {
   readonly coordinator: Coordinator;
@@ -35,6 +42,9 @@ export class MachineContext {
   readonly subject: string;
   /** Ends with a slash. */
   readonly prefix: string;
+  readonly idRetentionMs: number;
+  /** The effects for which this replica has a handler. */
+  readonly effectNames: readonly string[];
   /** Aborted when the machine is closed. */
   readonly lifetime: AbortSignal;
   /** Aborted when it is closed, or this replica has stopped following it. The reason is a ClientError. */
@@ -49,7 +59,7 @@ export class MachineContext {
   private readonly onError: ErrorListener | undefined;
 
   /** Throws ClientError `invalid`, `closed`. */
-  constructor(coordinator: Coordinator, name: string, definition: MachineVersion, onError?: ErrorListener) {
+  constructor(coordinator: Coordinator, name: string, definition: MachineVersion, options: ContextOptions) {
     this.prefix = `${coordinator.keyOf("machine", name)}/`;
     this.coordinator = coordinator;
     this.lifetime = this.closing.signal;
@@ -57,7 +67,9 @@ export class MachineContext {
     this.keys = new MachineKeys(coordinator, name, this.prefix, this.serving);
     this.code = new MachineCode(definition);
     this.subject = this.keys.subject;
-    this.onError = onError;
+    this.onError = options.onError;
+    this.idRetentionMs = options.idRetentionMs ?? idRetentionMsDefault;
+    this.effectNames = Object.keys(options.effects ?? {});
     onAbort(
       this.lifetime,
       onAbort(coordinator.caller.lifetime, () => this.close(closedError())),

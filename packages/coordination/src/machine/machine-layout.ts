@@ -29,6 +29,9 @@
 /** A state that is larger at a checkpoint may no longer grow. */
 export const stateBytesMax = 64 * 1024 * 1024;
 
+/** A timer or an effect is overdue if it has been due for this long. */
+export const overdueMs = 10_000;
+
 /** The keys, and the prefixes of keys, after a machine's prefix. */
 export const machineKeys = {
   parts: "changes/",
@@ -103,6 +106,20 @@ export type MachineHead = ChangeHead | InputHead;
 /** Why a replica does not serve a machine. `diverged` and `missing-command` need format 1. */
 export type StopCause = "diverged" | "missing-command" | "wrong-version" | "other";
 
+/** How many timers and effects are overdue, and how many have failed. An example without a failure is overdue. */
+export type TaskReport = Readonly<
+  Record<"overdue" | "failing", { readonly timer: number; readonly effect: number }>
+> & {
+  readonly examples: readonly {
+    readonly key: string;
+    readonly name: string;
+    readonly attempts: number;
+    readonly failure: string | null;
+    /** Whether a running replica has its command or handler. */
+    readonly isRunnable: boolean;
+  }[];
+};
+
 /** What a running replica reports. It must lack the field `batches`, or release 0.7.0 would wait for its votes. */
 export type ReplicaRecord = {
   /** The `coordination.replica` of its client. */
@@ -112,6 +129,10 @@ export type ReplicaRecord = {
   readonly migratesTo: number;
   /** The names of its commands, for each version that its code has. In format 1, every replica must have a command. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
+  /** The effects for which it has a handler. */
+  readonly effects?: readonly string[];
+  /** Only the newest replica reports this, and only if some task is overdue or has failed. */
+  readonly tasks?: TaskReport;
   /** Why it does not serve the machine; null while it does. */
   readonly stopped: string | null;
   readonly stopCause: StopCause | null;
@@ -216,7 +237,9 @@ export function readReplicaRecord(text: string): ReplicaRecord | null {
   const isValid =
     typeof record.replica === "string" &&
     [record.version, record.migratesTo, record.wallMs].every(Number.isInteger) &&
-    Object.values(record.commands ?? [null]).every(Array.isArray);
+    Object.values(record.commands ?? [null]).every(Array.isArray) &&
+    Array.isArray(record.effects ?? []) &&
+    (record.tasks === undefined || isTaskReport(record.tasks));
   return isValid ? (record as ReplicaRecord) : null;
 }
 
@@ -230,6 +253,15 @@ export function readRequest(text: string): ActivationRequest | null {
 export function readTurn(text: string): TurnRecord {
   const turn = parse<TurnRecord>(text);
   return { holder: String(turn?.holder), patienceMs: Number(turn?.patienceMs) || 0 };
+}
+
+function isTaskReport(report: Partial<TaskReport> | null): boolean {
+  const { overdue, failing, examples } = report ?? {};
+  return (
+    [overdue?.timer, overdue?.effect, failing?.timer, failing?.effect].every(Number.isInteger) &&
+    Array.isArray(examples) &&
+    examples.every((example) => example !== null)
+  );
 }
 
 function sortable(number: number): string {

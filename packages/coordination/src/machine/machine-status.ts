@@ -11,12 +11,14 @@ import {
   endOf,
   type MachineHead,
   machineKeys,
+  overdueMs,
   positionAt,
   type ReplicaRecord,
   readHead,
   readReplicaRecord,
   shapeOf,
   stateBytesMax,
+  type TaskReport,
 } from "./machine-layout.ts";
 
 /** A request for the first `limit` keys in `[from, to)`. */
@@ -38,6 +40,8 @@ export type MachineProblem = {
     | "awaits-activation"
     | "holds-version-back"
     | "migration-fails"
+    | "tasks-fail"
+    | "tasks-overdue"
     | "near-limit"
     | "full"
     | "unreadable";
@@ -63,6 +67,8 @@ export type MachineStatus = {
   readonly stateBytesMax: number;
   /** The entries since that checkpoint, each with the commands that one replica has run together. */
   readonly logBatches: number | null;
+  /** Its timers and effects that are overdue or have failed, as far as a running replica has reported them. */
+  readonly tasks: Omit<TaskReport, "examples">;
   readonly replicas: readonly ReplicaStatus[];
   readonly problems: readonly MachineProblem[];
 };
@@ -134,6 +140,12 @@ function statusOf(
     return stopped === null ? [] : [critical(`stopped-${cause}`, stopped, replica)];
   });
   const serving = records.filter(({ stopped }) => stopped === null);
+  const none = { timer: 0, effect: 0 };
+  const report = serving.find(({ tasks }) => tasks !== undefined)?.tasks ?? {
+    overdue: none,
+    failing: none,
+    examples: [],
+  };
   return {
     name,
     format: head?.format ?? null,
@@ -141,11 +153,17 @@ function statusOf(
     stateBytes: head?.checkpoint.stateBytes ?? null,
     stateBytesMax,
     logBatches: head && Math.max(0, positionAt(head, tip) - checkpointPosition(head)),
+    tasks: { overdue: report.overdue, failing: report.failing },
     replicas: records.map(({ replica, version, stopped }) => ({ replica, version, stopped })),
     problems:
       head === null
         ? [...stops, critical("unreadable", "its key head is damaged, or from a later release")]
-        : [...stops, ...stateProblems(head, records), ...codeProblems(head, serving)],
+        : [
+            ...stops,
+            ...stateProblems(head, records),
+            ...codeProblems(head, serving),
+            ...taskProblems(report),
+          ],
   };
 }
 
@@ -186,6 +204,32 @@ function* codeProblems(head: MachineHead, serving: readonly RunningRecord[]): Ge
     yield warning(
       "awaits-activation",
       `version ${waiting} needs a migration; once the deploy is complete, run quorate machine activate`,
+    );
+}
+
+function* taskProblems({ overdue, failing, examples }: TaskReport): Generator<MachineProblem> {
+  const count = (counts: TaskReport["failing"]): string =>
+    (["timer", "effect"] as const)
+      .flatMap((kind) =>
+        counts[kind] === 0 ? [] : `${counts[kind]} ${kind}${counts[kind] === 1 ? "" : "s"}`,
+      )
+      .join(" and ");
+  const describe = (hasFailed: boolean): string =>
+    examples
+      .filter(({ failure }) => hasFailed === (failure !== null))
+      .map(({ key, name, attempts, failure, isRunnable }) => {
+        const task = `; ${textOf(key)} (${textOf(name)})`;
+        if (!isRunnable) return `${task}: no running replica has its command or handler`;
+        return hasFailed
+          ? `${task}, attempt ${textOf(attempts)}: ${textOf(failure)}`
+          : `${task} waits longest`;
+      })
+      .join("");
+  if (count(failing) !== "") yield warning("tasks-fail", `failing: ${count(failing)}${describe(true)}`);
+  if (count(overdue) !== "")
+    yield warning(
+      "tasks-overdue",
+      `overdue by more than ${overdueMs / 1_000} s: ${count(overdue)}${describe(false)}`,
     );
 }
 

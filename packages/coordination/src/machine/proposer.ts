@@ -10,9 +10,9 @@ import { asUnknown, ClientError, toClientError } from "@quorate/etcd-client/erro
 import { waitTimeout } from "@quorate/etcd-client/within";
 import { pause, setDeadline } from "@quorate/foundation";
 import { noBytes } from "@quorate/foundation/bytes";
-import { decodeOutcomes, type MachineOutcome, outcomeLifetimeMs } from "@quorate/machine";
+import { decodeOutcomes, type MachineOutcome, outcomeLifetimeMs, type TaskStep } from "@quorate/machine";
 import { busyError } from "../errors.ts";
-import { ClusterClock } from "./cluster-clock.ts";
+import type { ClusterClock } from "./cluster-clock.ts";
 import type { AppliedEntry, EncodedCommand, LocalState, PreparedEntry } from "./local-state.ts";
 import type { LogFollower } from "./log-follower.ts";
 import { type MachineContext, mayPass } from "./machine-context.ts";
@@ -65,11 +65,16 @@ export class Proposer {
   /** What the commands wait for, if not for the store. */
   private obstacle: ClientError | null = null;
 
-  constructor(context: MachineContext, follower: LogFollower, replicas: RunningReplicas) {
+  constructor(
+    context: MachineContext,
+    follower: LogFollower,
+    replicas: RunningReplicas,
+    clusterClock: ClusterClock,
+  ) {
     this.context = context;
     this.follower = follower;
     this.replicas = replicas;
-    this.clusterClock = new ClusterClock(context, replicas);
+    this.clusterClock = clusterClock;
     this.turn = new Turn(context, follower, replicas);
     onAbort(context.serving, () => this.fail(this.calls, toClientError(context.serving.reason)));
   }
@@ -121,6 +126,23 @@ export class Proposer {
   async proposeNothing(): Promise<void> {
     const timeoutMs = this.context.coordinator.caller.settings.requestTimeoutMs;
     await this.propose({ name: "", id: undefined, bytes: noBytes, timeoutMs, signal: undefined });
+  }
+
+  /** Logs a step of the timers or effects. Resolves to null if it is not known to be logged, which the report of overdue tasks shows. */
+  async takeStep(step: TaskStep): Promise<MachineOutcome | null> {
+    const timeoutMs = this.context.coordinator.caller.settings.requestTimeoutMs;
+    try {
+      return await this.propose({
+        name: "",
+        id: undefined,
+        bytes: noBytes,
+        step,
+        timeoutMs,
+        signal: undefined,
+      });
+    } catch {
+      return null;
+    }
   }
 
   /** Called for each entry that this replica applies. */

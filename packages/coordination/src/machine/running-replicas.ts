@@ -15,7 +15,7 @@ import { type KeyChange, Mirror } from "../mirror.ts";
 import type { LeaseUse } from "../shared-leases.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import { stopCauseOf } from "./machine-keys.ts";
-import { machineKeys, type ReplicaRecord, readReplicaRecord } from "./machine-layout.ts";
+import { machineKeys, type ReplicaRecord, readReplicaRecord, type TaskReport } from "./machine-layout.ts";
 
 /** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
@@ -52,6 +52,7 @@ export class RunningReplicas {
   private readonly key: string;
   private misfit: ClientError | null = null;
   private migrationFailure: string | null = null;
+  private tasks: TaskReport | undefined;
   private readonly byKey = new Map<string, RunningReplica>();
   /** Aborted when the record should be written again. */
   private outdated = new AbortController();
@@ -87,6 +88,12 @@ export class RunningReplicas {
   noteMigration(failure: string | null): void {
     if (failure !== this.migrationFailure) this.publish();
     this.migrationFailure = failure;
+  }
+
+  /** Reports the tasks that are overdue or fail, if there are any. */
+  noteTasks(report: TaskReport | undefined): void {
+    if (JSON.stringify(report) !== JSON.stringify(this.tasks)) this.publish();
+    this.tasks = report;
   }
 
   /** Requests another write of this replica's record. */
@@ -175,7 +182,7 @@ export class RunningReplicas {
   }
 
   private record(): ReplicaRecord {
-    const { coordinator, code, serving } = this.context;
+    const { coordinator, code, serving, effectNames } = this.context;
     const names = versionsOf(code.newest).map(
       ({ version, commands }) => [version, Object.keys(commands)] as const,
     );
@@ -185,6 +192,8 @@ export class RunningReplicas {
       version: code.newest.version,
       migratesTo: code.migratesTo,
       commands: Object.fromEntries(names),
+      ...(effectNames.length > 0 && { effects: effectNames }),
+      ...(this.tasks && { tasks: this.tasks }),
       migrationFailure: this.migrationFailure,
       stopped: stopped?.message ?? null,
       stopCause: stopped && stopCauseOf(stopped),

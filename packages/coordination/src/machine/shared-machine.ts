@@ -4,7 +4,7 @@
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
-import { checkFunction, checkOptions, type Rules, rule } from "@quorate/etcd-client/arguments";
+import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "@quorate/etcd-client/arguments";
 import { withinText } from "@quorate/etcd-client/call-failure";
 import { ClientError, problemOf, toClientError } from "@quorate/etcd-client/error";
 import { within } from "@quorate/etcd-client/within";
@@ -12,14 +12,22 @@ import { isInCommand } from "@quorate/foundation/command-scope";
 import {
   encodeCommand,
   findIdProblem,
+  idRetentionMsDefault,
   type MachineOutcome,
   MachineRunner,
   messageOf,
   runQuery,
 } from "@quorate/machine";
-import type { CommandInput, CommandResult, Machine, MachineVersion } from "@quorate/machine/define";
+import type {
+  CommandInput,
+  CommandResult,
+  DeclaredEffects,
+  Machine,
+  MachineVersion,
+} from "@quorate/machine/define";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
+import { ClusterClock } from "./cluster-clock.ts";
 import { HeadWriter } from "./head-writer.ts";
 import type { AppliedEntry, LocalState } from "./local-state.ts";
 import { LogFollower } from "./log-follower.ts";
@@ -31,11 +39,29 @@ import { shapeOf } from "./machine-layout.ts";
 import { Maintainer } from "./maintainer.ts";
 import { Proposer } from "./proposer.ts";
 import { RunningReplicas } from "./running-replicas.ts";
+import type { EffectHandler } from "./tasks/effect-delivery.ts";
+import { TaskRunner } from "./tasks/task-runner.ts";
+
+/** Handlers for the effects that the commands' contexts declare. If they declare none, each handler states its input's type. */
+type EffectHandlers<Effects> = [keyof Effects] extends [never]
+  ? Readonly<Record<string, EffectHandler>>
+  : { readonly [Name in keyof Effects]?: EffectHandler<Effects[Name]> };
 
 /** Options of `machine`. */
-export type SharedMachineOptions = {
+export type SharedMachineOptions<Commands = unknown> = {
   /**
-   * Receives the reason why this replica does not serve the machine, the errors of its background work, and those that listeners throw.
+   * The handlers of the effects that commands `emit`, by name. Some replica with the handler gets each effect, at least once and in any order.
+   * The second argument has an `id` for idempotency, and a `signal` that is aborted after 30 s. A handler that throws or takes longer is
+   * called again, after a second at first and an hour at most. Each runs up to 16 times at once. Default: none, so other replicas deliver them.
+   */
+  readonly effects?: EffectHandlers<DeclaredEffects<Commands>> | undefined;
+  /**
+   * For how long a repeat of an `id` that this replica has proposed is recognized, from ten minutes to 30 days. Every replica keeps each ID
+   * and its result in memory for that time. Default: 600,000.
+   */
+  readonly idRetentionMs?: number | undefined;
+  /**
+   * Receives the reason why this replica does not serve the machine, the errors of its background work, and those of listeners, timers and effects.
    * Default: the client's `onEvent`, or else a process warning.
    */
   readonly onError?: ErrorListener;
@@ -52,7 +78,7 @@ export type MachineCallOptions = {
 /** Options of a shared machine's `propose`. */
 export type MachineProposeOptions = MachineCallOptions & {
   /**
-   * Identifies the command, in up to 200 characters. For at least ten minutes, a repeat at any replica returns the first outcome and changes
+   * Identifies the command, in up to 200 characters. For at least `idRetentionMs`, a repeat at any replica returns the first outcome and changes
    * nothing. A repeat with another command or input is rejected. Default: each call is a new command.
    */
   readonly id?: string | undefined;
@@ -89,6 +115,7 @@ export type MachineChange<Commands> =
 type OpenCopy = SharedMachine<unknown, unknown>;
 
 const commandBytesMax = 1024 * 1024;
+const idRetentionMsMax = 30 * 24 * 3_600_000;
 const callRules: Rules<MachineCallOptions> = { timeoutMs: rule.number, signal: rule.signal };
 const proposeRules: Rules<MachineProposeOptions> = { ...callRules, id: true };
 const readRules: Rules<MachineReadOptions> = {
@@ -108,6 +135,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   private readonly replicas: RunningReplicas;
   private readonly proposer: Proposer;
   private readonly maintainer: Maintainer;
+  private readonly tasks: TaskRunner;
   private readonly listeners = new Set<(change: MachineChange<Commands>) => unknown>();
   /** The message of the latest misfit that was reported; null until the machine is open. */
   private reported: string | null = null;
@@ -120,9 +148,15 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     coordinator: Coordinator,
     name: string,
     definition: Machine<State, Commands>,
-    options: SharedMachineOptions,
+    options: SharedMachineOptions<Commands>,
   ): Promise<SharedMachine<State, Commands>> {
-    checkOptions("machine", options, { onError: true });
+    checkOptions("machine", options, { onError: true, effects: checkHandlers, idRetentionMs: true });
+    checkInteger(
+      "idRetentionMs",
+      options.idRetentionMs ?? idRetentionMsDefault,
+      idRetentionMsDefault,
+      idRetentionMsMax,
+    );
     checkErrorListener(options.onError);
     asInvalid(() => new MachineRunner(definition));
     const closing = SharedMachine.closeOutdated(coordinator, name, definition);
@@ -139,6 +173,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
       }
     }
     machine.register();
+    machine.tasks.start();
     machine.reported = "";
     machine.reportMisfit();
     onAbort(context.serving, () => context.lifetime.aborted || context.report(context.serving.reason));
@@ -163,9 +198,9 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     coordinator: Coordinator,
     name: string,
     definition: Machine<State, Commands>,
-    options: SharedMachineOptions,
+    options: SharedMachineOptions<Commands>,
   ) {
-    const context = new MachineContext(coordinator, name, definition, options.onError);
+    const context = new MachineContext(coordinator, name, definition, options);
     const remove = coordinator.shutdown.add("rest", { subject: context.subject, stop: () => this.close() });
     const headWriter = new HeadWriter(context);
     const replicas = new RunningReplicas(context);
@@ -175,7 +210,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
       // A replica of release 0.7.0 could not open the present format.
       create: () => headWriter.create(replicas.hasFormer || coordinator.memberReleases === "mixed" ? 1 : 2),
     });
-    const proposer = new Proposer(context, follower, replicas);
+    const clusterClock = new ClusterClock(context, replicas);
+    const proposer = new Proposer(context, follower, replicas, clusterClock);
     this.name = name;
     this.context = context;
     this.follower = follower;
@@ -184,6 +220,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     this.maintainer = new Maintainer({ context, follower, replicas, proposer, headWriter }, (signal) =>
       this.activateLatest(signal),
     );
+    const handlers = (options.effects ?? {}) as Readonly<Record<string, EffectHandler>>;
+    this.tasks = new TaskRunner({ context, follower, replicas, proposer, clusterClock }, handlers);
     void replicas.ended.then(remove);
   }
 
@@ -298,17 +336,18 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   }
 
   /**
-   * Rejects new calls, waits up to `requestTimeoutMs` for the commands in flight, and frees the state. The machine stays in the store. The
+   * Rejects new calls, aborts the signals of effects' handlers, waits up to `requestTimeoutMs` for the commands in flight, and frees the state. The machine stays in the store. The
    * client's `close` calls this. Never rejects.
    */
   close(): Promise<void> {
-    const { context, proposer, replicas } = this;
+    const { context, proposer, replicas, tasks } = this;
     this.closed ??= context
-      .until(() => proposer.isIdle, context.coordinator.caller.settings.requestTimeoutMs)
+      .until(() => proposer.isIdle && tasks.hasEnded, context.coordinator.caller.settings.requestTimeoutMs)
       .then(() => {
         context.close(this.closedError());
         return replicas.ended;
       });
+    tasks.abort(this.closedError());
     return this.closed;
   }
 
@@ -489,6 +528,16 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
 /** A client's open machines by name, oldest first. A name has several after a hot reload. */
 function openCopies(coordinator: Coordinator): Map<string, readonly OpenCopy[]> {
   return coordinator.share("machines", () => new Map<string, readonly OpenCopy[]>());
+}
+
+function checkHandlers(what: string, handlers: unknown): void {
+  if (typeof handlers !== "object" || Array.isArray(handlers) || handlers instanceof Map)
+    throw new ClientError(
+      "invalid",
+      `${what} must be an object of functions, such as { mail: (input, { id }) => … }`,
+    );
+  for (const [name, handler] of Object.entries(handlers ?? {}))
+    checkFunction(`the handler of the effect ${name}`, handler);
 }
 
 function isOlderCode(error: unknown, { head, code }: MachineContext): boolean {

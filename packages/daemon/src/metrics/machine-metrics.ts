@@ -67,9 +67,21 @@ export class MachineMetrics implements PlugIn {
       "Replicas that have stopped serving a machine.",
       ({ replicas }) => replicas.filter(({ stopped }) => stopped !== null).length,
     );
+    for (const [state, what] of [
+      ["overdue", "that have been due for more than 10 s"],
+      ["failing", "whose latest attempt has failed"],
+    ] as const)
+      metricSet.gauge(
+        `quorate_machine_${state}_tasks`,
+        `A machine's tasks ${what}, as a replica that has it open reports them. The kind is timer or effect.`,
+        () =>
+          this.machines().flatMap(({ name: machine, tasks }) =>
+            (["timer", "effect"] as const).map((kind) => [{ machine, kind }, tasks[state][kind]] as const),
+          ),
+      );
     metricSet.gauge(
       "quorate_machine_problem",
-      "1 for each current problem of a machine. The problem is stopped-diverged, stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, near-limit, full or unreadable.",
+      "1 for each current problem of a machine. The problem is stopped-diverged, stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, tasks-fail, tasks-overdue, near-limit, full or unreadable.",
       () => this.machines().flatMap(problemSeries),
     );
   }

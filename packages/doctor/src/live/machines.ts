@@ -87,6 +87,26 @@ const advice: Readonly<Record<string, Advice>> = {
     cause: "beyond the limit, commands that would grow the state are rejected",
     remedy: shrink,
   }),
+  "tasks-fail": (machine) => ({
+    rule: "stuck-machine-tasks",
+    severity: "warning",
+    title: `timers or effects of ${machine} fail`,
+    cause: "a timer's command or an effect's handler throws; it is tried again, at least once an hour",
+    remedy: [
+      "correct the cause that the list shows",
+      "to give a task up: quorate machine drop-task NAME TASK",
+    ],
+  }),
+  "tasks-overdue": (machine) => ({
+    rule: "stuck-machine-tasks",
+    severity: "warning",
+    title: `timers or effects of ${machine} are overdue`,
+    cause: "no running replica has their command or handler, or they arrive faster than they are handled",
+    remedy: [
+      "deploy code that has the command or handler, or add replicas",
+      "to give a task up: quorate machine drop-task NAME TASK",
+    ],
+  }),
   "migration-fails": (machine, replicas) => ({
     rule: "inactive-machine-version",
     severity: "warning",
@@ -138,8 +158,8 @@ export function machineProblems({ responding }: Cluster): readonly Draft[] {
         const replicas = all.map(({ labels }) => labels["replica"] ?? "");
         const { remedy, ...rest } = adviceFor(`the machine ${name}`, replicasText(replicas));
         // Any client chooses the name, so only a harmless one goes into a command.
-        const word = /^\w[\w.-]*$/.test(name ?? "") ? name : "NAME";
-        const steps = remedy.map((step) => step.replace(/activate NAME$/, `activate ${word}`));
+        const word = /^\w[\w.-]*$/.test(name ?? "") ? (name ?? "") : "NAME";
+        const steps = remedy.map((step) => step.replace(/(?<=activate |drop-task )NAME/, word));
         return {
           ...rest,
           confidence: "high",

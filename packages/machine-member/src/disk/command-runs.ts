@@ -12,6 +12,7 @@ import { ByteReader } from "@quorate/foundation/record-reader";
 import type { Command } from "@quorate/foundation/state-machine";
 import {
   type ComparisonEntry,
+  contextWithoutTasks,
   DifferenceError,
   logError,
   messageOf,
@@ -175,7 +176,9 @@ export class CommandRuns {
   }
 
   private apply({ state }: StateFiles, { command }: Proposal, index: number, nowMs: number): unknown {
-    return insideAsyncCommand(() => this.deps.spec.apply(state, command, { index, nowMs }));
+    return insideAsyncCommand(() =>
+      this.deps.spec.apply(state, command, contextWithoutTasks({ index, nowMs })),
+    );
   }
 
   private record(proposal: Proposal, index: number, outcome: Uint8Array, sum: number): Uint8Array {

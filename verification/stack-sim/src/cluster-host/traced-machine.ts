@@ -4,11 +4,11 @@
 
 import { errorMessage } from "@quorate/foundation";
 import {
-  type CommandContext,
   defineMachine,
   type Machine,
   type MachineCommands,
   type MachineVersion,
+  type SharedCommandContext,
   versionsOf,
 } from "@quorate/machine/define";
 import type { RunUserCode } from "./user-code.ts";
@@ -18,7 +18,7 @@ export type TracedState = { readonly value: object; readonly tokens: string[] };
 
 export type TracedCommands = Record<
   string,
-  (state: TracedState, call: { token: string; input: unknown }, context: CommandContext) => unknown
+  (state: TracedState, call: { token: string; input: unknown }, context: SharedCommandContext) => unknown
 >;
 
 /** A user's `migrate` has failed. */

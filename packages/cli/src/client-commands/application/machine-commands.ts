@@ -1,5 +1,5 @@
 /**
- * `machine list|get|log|activate|remove`: the state machines that an application runs with `cluster.machine`. None needs its code.
+ * `machine list|get|log|activate|drop-task|remove`: the state machines that an application runs with `cluster.machine`. None needs its code.
  */
 
 import type { Activated, CommandRow, MachineTools } from "@quorate/client/machine-tools";
@@ -21,6 +21,7 @@ import { confirm } from "../confirmation.ts";
 import { duration, toggle } from "../flags.ts";
 import { dataExcerpt, printData } from "../output/plain-data.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
+import { showDropped, showTasks } from "./machine-tasks.ts";
 import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
 
 type LogLine = Readonly<Record<(typeof logFields)[number] | "outcome", string>>;
@@ -79,10 +80,15 @@ until its lease expires.`,
     details: `With -w json, the output is {"name", "version", "state"}. A value that JSON lacks is an object with one property: $map, $set,
 $date, $bytes, $bigint, $number or $undefined. An object that occurs several times is {"$id", "$value"} the first time, and then
 {"$ref"}. A property of the state whose name begins with $ gets a second $.`,
-    examples: ["quorate machine get shop", "quorate machine get shop -w json | jq .state"],
-    flags: prefixFlags,
+    examples: [
+      "quorate machine get shop",
+      "quorate machine get shop -w json | jq .state",
+      "quorate machine get shop --tasks",
+    ],
+    flags: { tasks: toggle("list the machine's timers and effects instead"), ...prefixFlags },
     run: (input, context) =>
       withMachine(input, context, async (machine, name) => {
+        if (input.flags.tasks) return showTasks(context, name, await machine.readTasks());
         const { version, state } = await machine.readState();
         const { output } = context;
         if (output.format === "json") await printData(output, { name, version, state }, "json");
@@ -144,6 +150,24 @@ names it. If there is nothing to do, it succeeds.`,
   });
   defineCommand(group, io, {
     ...named,
+    name: "drop-task",
+    usage: "<name> <task>...",
+    summary: "remove timers or effects from a machine, without running them",
+    details: `A task is timer/KEY or effect/ID, as 'machine list' and 'machine get --tasks' show it. A handler that is running is not stopped.
+The command fails if the machine lacks one of the tasks, but removes the others.`,
+    examples: ["quorate machine drop-task shop timer/order-42"],
+    flags: prefixFlags,
+    async run({ args, flags }, context) {
+      const tasks = args.slice(1);
+      if (tasks.length === 0)
+        throw badArguments("give a machine's name and a task; see quorate machine get NAME --tasks");
+      await withMachine({ args: args.slice(0, 1), flags }, context, async (machine, name) =>
+        showDropped(context, name, tasks, await machine.dropTasks(tasks)),
+      );
+    },
+  });
+  defineCommand(group, io, {
+    ...named,
     name: "remove",
     summary: "delete a machine with its state",
     details: `Deletes all of the machine's keys at once. It fails while a replica has the machine open. Code that opens the machine later
@@ -176,7 +200,7 @@ async function listMachines({ connect }: CommandContext, prefix: string, limit: 
 
 /** Calls `use` with the machine that the argument names, and words its errors for an operator. */
 async function withMachine(
-  { args, flags }: CommandInput<typeof prefixFlags>,
+  { args, flags }: Pick<CommandInput<typeof prefixFlags>, "args" | "flags">,
   context: CommandContext,
   use: (machine: MachineTools, name: string) => Promise<void>,
 ): Promise<void> {

@@ -1,0 +1,54 @@
+/**
+ * Puts a machine's overdue and failing tasks into the newest replica's record. Operators' tools and a member's metrics then need not load
+ * the state, and healthy tasks cost no write.
+ */
+
+import { DueQueue, kindOf, type Task, type TaskTable } from "@quorate/machine";
+import { overdueMs, type TaskReport } from "../machine-layout.ts";
+import { canRun, machineTimeMs, type TaskDeps, usableState } from "./due-wait.ts";
+
+const everyMs = 1_000;
+const examplesMax = 3;
+
+/** Resolves when the replica stops serving the machine. */
+export async function reportTasks(deps: TaskDeps): Promise<void> {
+  const { context, replicas } = deps;
+  const { clock } = context.coordinator;
+  const findTable = (): TaskTable | null => {
+    const table = usableState(deps)?.tasks ?? null;
+    return table !== null && table.size > 0 && replicas.serving.at(-1)?.isSelf === true ? table : null;
+  };
+  let [nextMs, hasReported] = [Number.NEGATIVE_INFINITY, false];
+  // Each entry and each regular probe of the log checks this.
+  while (await context.until(() => (findTable() === null ? hasReported : clock.now() >= nextMs))) {
+    const table = findTable();
+    const report = table && reportOf(table, deps);
+    replicas.noteTasks(report ?? undefined);
+    [nextMs, hasReported] = [clock.now() + everyMs, report !== null];
+  }
+}
+
+function reportOf(table: TaskTable, deps: TaskDeps): TaskReport | null {
+  const untilMs = machineTimeMs(deps) - overdueMs;
+  const [overdue, failing] = [
+    { timer: 0, effect: 0 },
+    { timer: 0, effect: 0 },
+  ];
+  const examples: TaskReport["examples"][number][] = [];
+  const note = (task: Task, failure: string | null): void => {
+    const { key, name, attempts } = task;
+    const isRunnable = deps.replicas.serving.some((one) => canRun(one, kindOf(task), name));
+    examples.push({ key, name, attempts, failure, isRunnable });
+  };
+  for (const task of table.failing.values()) {
+    if (examples.length < examplesMax) note(task, task.failure);
+    failing[kindOf(task)]++;
+  }
+  for (const kind of ["timer", "effect"] as const) {
+    const queues = [...table.queuesOf(kind).values()];
+    for (const queue of queues) overdue[kind] += queue.countDue(untilMs, Number.POSITIVE_INFINITY);
+    const [first] = DueQueue.inOrder(queues);
+    if (first !== undefined && overdue[kind] > 0) note(first, null);
+  }
+  return examples.length === 0 ? null : { overdue, failing, examples };
+}

@@ -1,0 +1,222 @@
+/** Timers and effects in the log of changes: their arguments, their types, their order and their limits. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ByteReader } from "@quorate/foundation/record-reader";
+import { randomStream } from "@quorate/testkit/random";
+import { type DeclaredEffects, defineMachine, type SharedCommandContext } from "../src/define-machine.ts";
+import {
+  ChangeBatch,
+  ChangeState,
+  DueQueue,
+  decodeChangeEntry,
+  decodeOutcomes,
+  encodeChangeEntry,
+  encodeCommand,
+  MachineRunner,
+  outcomeLifetimeMs,
+  readValue,
+  type TaskStep,
+} from "../src/index.ts";
+
+type State = { at: Date; list: number[]; last?: unknown };
+type Work = (context: SharedCommandContext, state: State) => unknown;
+type Options = Partial<ConstructorParameters<typeof ChangeBatch>[1]>;
+
+const newState = (): ChangeState => new ChangeState({ at: new Date(0), list: [] }, []);
+
+/** Logs the requests as one entry, and returns their outcomes. */
+function apply(state: ChangeState, requests: readonly (Work | TaskStep)[], options: Options = {}) {
+  const code = defineMachine({
+    initial: { at: new Date(0), list: [] } as State,
+    commands: {
+      run: (value, at: number, context) => (requests[at] as Work)(context, value),
+      push: ({ list }, number: number) => list.push(number),
+    },
+  });
+  const batch = new ChangeBatch(state, {
+    ...{ code, newFields: [], ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idPrefix: "a" },
+    ...{ idLifetimeMs: outcomeLifetimeMs, isFull: false, roomBytes: 2 ** 30, spareBytes: 0, ...options },
+  });
+  for (const [at, request] of requests.entries())
+    batch.add("kind" in request ? request : encodeCommand({ name: "run", input: at }));
+  const entry = decodeChangeEntry(encodeChangeEntry(batch.entry({ proposer: "a", serial: 1, replica: "a" })));
+  state.apply(entry);
+  return decodeOutcomes(entry.outcomes).map((one) =>
+    "message" in one ? one.message : "reason" in one ? one.reason : one.kind,
+  );
+}
+
+function restored(state: ChangeState): ChangeState {
+  const [reader, writer] = [state.checkpoint(), ChangeState.restore()];
+  for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) writer.write(chunk);
+  return writer.finish();
+}
+
+const set =
+  (key: string, afterMs: number, input = 0): Work =>
+  ({ setTimer }) =>
+    setTimer(key, { afterMs, command: "push", input });
+
+test("timers fire as a sorted list does, through replacements, removals and checkpoints", () => {
+  const random = randomStream(1, "timers");
+  const draw = (count: number): number => Math.floor(random.next() * count);
+  const model = new Map<string, { dueMs: number; number: number }>();
+  const fired: number[] = [];
+  let [state, number] = [newState(), 0];
+  for (let nowMs = 1; nowMs < 400; nowMs++) {
+    const touched = new Set<string>();
+    const requests = Array.from({ length: draw(12) }, (): Work | TaskStep => {
+      const [kind, key, afterMs] = [draw(4), String(draw(150)), draw(60)];
+      if (kind === 0) {
+        const [first] = [...model]
+          .filter(([one, { dueMs }]) => dueMs <= nowMs && !touched.has(one))
+          .sort(([, one], [, other]) => one.dueMs - other.dueMs || one.number - other.number);
+        if (first !== undefined && model.delete(first[0])) fired.push(first[1].number);
+        return { kind: "fire" };
+      }
+      touched.add(key);
+      if (kind === 1) return (model.delete(key), ({ clearTimer }) => clearTimer(key));
+      model.set(key, { dueMs: nowMs + afterMs, number: ++number });
+      return set(key, afterMs, number);
+    });
+    apply(state, requests, { nowMs });
+    if (nowMs % 50 === 0) state = restored(state);
+    const due = [...model.values()].filter(({ dueMs }) => dueMs <= nowMs).length;
+    assert.equal(state.tasks.queuesOf("timer").get("push")?.countDue(nowMs, 1_000) ?? 0, due);
+  }
+  assert.ok(fired.length > 300);
+  assert.deepEqual((state.value as State).list, fired);
+  assert.equal([...DueQueue.inOrder(state.tasks.queuesOf("timer").values())].length, model.size);
+});
+
+test("an input is copied at the call, with the changes that the command has made so far", () => {
+  const state = newState();
+  apply(state, [
+    ({ emit }, value) => {
+      value.at.setTime(5);
+      value.list.push(1);
+      emit("mail", [value, value.at]);
+      value.at.setTime(6);
+      value.list.push(2);
+    },
+  ]);
+  const inputs = state.tasks.list().map(({ input }) => readValue(new ByteReader(input)));
+  assert.deepEqual(inputs, [[{ at: new Date(5), list: [1] }, new Date(5)]]);
+  assert.deepEqual(state.value, { at: new Date(6), list: [1, 2] });
+});
+
+test("a bad argument fails its command, and names the cause", () => {
+  let kept: SharedCommandContext | undefined;
+  const cases: (readonly [Work, RegExp])[] = [
+    [(context) => void (kept = context), /^returned$/],
+    [() => kept?.emit("mail"), /only until their command returns/],
+    [set("k".repeat(201), 0), /key must be a string of 1 to 200 characters/],
+    [({ clearTimer }) => clearTimer("k".repeat(200)), /^returned$/],
+    [set("", 0), /key must be a string of 1 to 200 characters/],
+    [set(42 as never, 0), /key must be a string/],
+    [set("\ud800", 0), /key must be a string/],
+    [set("a", Number.NaN), /afterMs must be a number.*not NaN/],
+    [set("a", Number.POSITIVE_INFINITY), /afterMs must be a number/],
+    [set("a", "15m" as never), /afterMs must be a number.*not 15m/],
+    [({ setTimer }) => setTimer("a", undefined as never), /afterMs must be a number/],
+    [({ setTimer }) => setTimer("a", { atMs: 1 } as never), /setTimer has no option atMs/],
+    [
+      ({ setTimer }) => setTimer("a", { afterMs: 1, command: "toString" }),
+      /must be one of run, push, not toString/,
+    ],
+    [({ clearTimer }) => clearTimer(undefined as never), /key must be a string/],
+    [({ emit }) => emit("", 1), /an effect's name must be a string/],
+    [({ emit }) => emit("mail", { send() {} }), /the input of mail\.send is a function/],
+    [({ emit }) => emit("mail", "x".repeat(2 ** 20)), /the input of mail exceeds 1 MiB/],
+  ];
+  const state = newState();
+  const outcomes = apply(
+    state,
+    cases.map(([work]) => work),
+  );
+  for (const [at, [, pattern]] of cases.entries()) assert.match(String(outcomes[at]), pattern);
+  assert.equal(state.tasks.size, 0);
+});
+
+test("a command can store its context, as plain data", () => {
+  const state = newState();
+  apply(state, [(context, value) => void (value.last = context)]);
+  assert.deepEqual((state.value as State).last, { index: 1, nowMs: 1 });
+});
+
+test("tasks count towards the limits of the state and the heap", () => {
+  const state = newState();
+  apply(state, [set("a", 0), set("b", 0)]);
+  const [before, after] = [newState(), state].map((one) => {
+    const reader = one.checkpoint();
+    while (reader.next() !== null);
+    return reader.sizes().stateBytes;
+  });
+  assert.ok(Number(after) > Number(before) + 100);
+  const requests: (Work | TaskStep)[] = [
+    set("c", 0),
+    ({ emit }) => emit("mail"),
+    set("a", 9),
+    { kind: "fire" },
+  ];
+  assert.deepEqual(apply(state, requests, { isFull: true }), ["full", "full", "returned", "returned"]);
+  assert.deepEqual(
+    state.tasks.list().map(({ key }) => key),
+    ["timer/a"],
+  );
+  const flood: Work = ({ emit }) => {
+    for (;;) emit("mail");
+  };
+  assert.deepEqual(apply(state, [flood], { isHeapLow: (bytes) => bytes > 1e6 }), ["many-changes"]);
+});
+
+test("the end of an expired claim leaves the next one alone", () => {
+  const state = newState();
+  apply(state, [({ emit }) => emit("mail")]);
+  const claim = { kind: "claim", name: "mail" } as const;
+  for (const nowMs of [1, 30_000, 30_001]) apply(state, [claim, claim], { nowMs });
+  apply(state, [{ kind: "release", key: "effect/a-1-0", attempts: 1, failure: "late" }], { nowMs: 30_002 });
+  const { attempts, dueMs, failure } = state.tasks.get("effect/a-1-0") ?? {};
+  assert.deepEqual([attempts, dueMs, failure], [2, 60_001, "its replica has not reported an outcome"]);
+});
+
+test("a machine that every member runs rejects timers and effects", () => {
+  const runner = new MachineRunner(
+    defineMachine({
+      initial: {},
+      commands: {
+        use: (_, name: "setTimer" | "clearTimer" | "emit", context) => context[name]("a", undefined as never),
+      },
+    }),
+  );
+  for (const input of ["setTimer", "clearTimer", "emit"]) {
+    const outcome = runner.execute({ name: "use", input }, 1);
+    assert.match(
+      "message" in outcome ? outcome.message : "",
+      new RegExp(`^${input} works only in cluster.machine, and not with startMember`),
+    );
+  }
+});
+
+test("a declared context types the calls, the timers' commands and the handlers", () => {
+  type Context = SharedCommandContext<{ mail: { to: string }; ping: undefined }, { expire: string }>;
+  const place = (_: object, id: string, { setTimer, emit }: Context): void => {
+    setTimer(id, { afterMs: 1, command: "expire", input: id });
+    emit("mail", { to: id });
+    emit("ping");
+    // @ts-expect-error -- the input has another type
+    setTimer(id, { afterMs: 1, command: "expire", input: 1 });
+    // @ts-expect-error -- the command is not declared
+    setTimer(id, { afterMs: 1, command: "expier", input: id });
+    // @ts-expect-error -- the input is missing
+    emit("mail");
+  };
+  const shop = defineMachine({ initial: {}, commands: { place, expire: (_, id: string) => id } });
+  // @ts-expect-error -- the timer's command takes a number
+  defineMachine({ initial: {}, commands: { place, expire: (_: object, id: number) => id } });
+  // @ts-expect-error -- the timer's command is missing
+  shop.upgrade({ commands: { place } });
+  const effects: DeclaredEffects<typeof shop.commands> = { mail: { to: "a" }, ping: undefined };
+  assert.deepEqual([effects.mail.to, shop.upgrade({ commands: { ...shop.commands } }).version], ["a", 2]);
+});

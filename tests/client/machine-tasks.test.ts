@@ -1,0 +1,374 @@
+/** The timers and effects of `cluster.machine`, and `idRetentionMs`, on whole servers in virtual time. */
+
+import assert from "node:assert/strict";
+import {
+  ClientError,
+  defineMachine,
+  type SharedCommandContext,
+  type SharedMachineOptions,
+} from "@quorate/client";
+import { MachineTools } from "@quorate/client/machine-tools";
+import { readMachines } from "@quorate/coordination/machine-status";
+import { aborted, pause } from "@quorate/foundation";
+import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
+import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
+
+type Context = SharedCommandContext<{ mail: string; sms: string }, { ring: string }>;
+type Ring = { key: string; nowMs: number; by: string };
+
+/** `by` stands for the release. */
+function alarms(by = "a", rings: (key: string) => void = () => undefined) {
+  return defineMachine({
+    initial: { rung: [] as Ring[], ballast: "" },
+    commands: {
+      set(_, timers: Record<string, number>, { setTimer, nowMs }: Context) {
+        for (const [key, afterMs] of Object.entries(timers))
+          setTimer(key, { afterMs, command: "ring", input: key });
+        return nowMs;
+      },
+      clear: (_, key: string, { clearTimer }: Context) => clearTimer(key),
+      send(_, mails: string[], { emit }: Context) {
+        for (const mail of mails) emit(mail === "sms" ? "sms" : "mail", mail);
+      },
+      fail(_, __: undefined, { setTimer, clearTimer, emit }: Context) {
+        setTimer("undone", { afterMs: 0, command: "ring", input: "undone" });
+        clearTimer("kept");
+        emit("mail", "undone");
+        throw new Error("no");
+      },
+      ring({ rung }, key: string, { nowMs }) {
+        rung.push({ key, nowMs, by });
+        rings(key);
+      },
+      fill: (state, length: number) => void (state.ballast = "x".repeat(length)),
+    },
+  });
+}
+
+type Alarms = ReturnType<typeof alarms>;
+const hourMs = 3_600_000;
+
+async function setUp(rig: Rig) {
+  const { endpoints } = await rig.start();
+  const errors: string[] = [];
+  const onError = (error: Error) => void errors.push(error.message);
+  const open = async (
+    options: SharedMachineOptions<Alarms["commands"]> = {},
+    code = alarms(),
+    urls = endpoints,
+  ) => {
+    const client = await rig.connect({ endpoints: urls });
+    const machine = await client.machine("alarms", code, { onError, ...options });
+    const rung = () => machine.read((state) => state.rung);
+    return { client, machine, rung, keys: async () => (await rung()).map(({ key }) => key) };
+  };
+  const operator = await rig.connect({ endpoints });
+  const tools = new MachineTools(operator, "/quorate/", "alarms");
+  const status = async () => {
+    const { machines } = await readMachines("/quorate/", 1, async ({ from, to, ...options }) =>
+      (await operator.range({ from, to }, options)).keyValues.map((one) => ({
+        key: one.keyText(),
+        value: one.text(),
+        version: one.version,
+      })),
+    );
+    return machines[0] ?? assert.fail("no machine");
+  };
+  const untilDone = () => rig.until(async () => (await tools.readTasks()).length === 0);
+  return {
+    open,
+    errors,
+    tools,
+    status,
+    untilDone,
+    endpoints,
+    operator,
+    wait: (ms: number) => pause(rig.clock, ms),
+  };
+}
+
+onSimulatedAndEtcd("timers and effects", { timeout: 60_000 }, (test) => {
+  test("timers fire once, in order and not early, and a command that throws leaves none", async (rig) => {
+    const { open, errors, untilDone } = await setUp(rig);
+    const mails: string[] = [];
+    const options = { effects: { mail: (mail: string) => void mails.push(mail) } };
+    const [{ machine, rung }] = await Promise.all([open(options), open(options), open(options)]);
+    const seen: unknown[] = [];
+    machine.onChange(({ command, input }) => command === "ring" && seen.push(input));
+    await machine.propose("set", { cleared: hourMs, replaced: hourMs, kept: hourMs });
+    await machine.propose("clear", "cleared");
+    await assert.rejects(machine.propose("fail"), { code: "command-failed" });
+    await machine.propose("send", ["sent"], { id: "once" });
+    await machine.propose("send", ["sent"], { id: "once" });
+    const delays = { kept: 300, replaced: 200, past: -5, soon: 0.5 };
+    const startMs = await machine.propose("set", delays);
+    await untilDone();
+    const rings = await rung();
+    assert.deepEqual(
+      rings.map(({ key }) => key),
+      ["past", "soon", "replaced", "kept"],
+    );
+    assert.deepEqual(seen, ["past", "soon", "replaced", "kept"]);
+    for (const { key, nowMs } of rings) assert.ok(nowMs >= startMs + delays[key as "kept"], key);
+    assert.deepEqual([mails, errors], [["sent"], []]);
+  });
+});
+
+simulatedTest(
+  "the newest replica fires a timer within a second, and an older one after a kill",
+  async (rig) => {
+    const { open, untilDone, operator, wait } = await setUp(rig);
+    const old = await open({}, alarms("old"));
+    const next = await open({}, alarms("new"));
+    const startMs = await old.machine.propose("set", { first: 60_000, second: 61_000 });
+    const { revision } = await operator.range({ key: "a" });
+    await wait(59_000);
+    assert.equal((await operator.range({ key: "a" })).revision, revision, "waiting writes nothing");
+    await wait(1_500);
+    next.client.destroy();
+    await untilDone();
+    const rings = (await old.rung()).map(
+      ({ by, nowMs }, at) => [by, nowMs - startMs - 60_000 - 1_000 * at] as const,
+    );
+    assert.deepEqual(
+      rings.map(([by]) => by),
+      ["new", "old"],
+    );
+    for (const [, lateMs] of rings) assert.ok(lateMs >= 0 && lateMs < 1_000, `${lateMs} ms late`);
+  },
+);
+
+simulatedTest("tasks survive a checkpoint, a migration and a time without replicas", async (rig) => {
+  const { open, untilDone, status, endpoints, wait } = await setUp(rig);
+  const first = await open();
+  await first.machine.propose("set", { late: 20_000, early: 10_000 });
+  await first.machine.propose("send", ["kept"]);
+  await first.machine.propose("fill", 300_000);
+  await rig.until(async () => (await status()).logBatches === 0);
+  await first.client.close();
+  const migrated = alarms().upgrade({
+    migrate: ({ rung }) => ({ rung, ballast: "" }),
+    commands: alarms("b").commands,
+  });
+  const client = await rig.connect({ endpoints });
+  await (await client.machine("alarms", migrated)).activate();
+  await client.close();
+  await wait(30_000);
+  const mails: string[] = [];
+  const { rung } = await open({ effects: { mail: (mail) => void mails.push(mail) } }, migrated);
+  await untilDone();
+  assert.deepEqual(
+    (await rung()).map(({ key, by }) => key + by),
+    ["earlyb", "lateb"],
+  );
+  assert.deepEqual(mails, ["kept"]);
+});
+
+simulatedTest(
+  "a timer whose command throws backs off, is reported, delays no other, and can be dropped",
+  async (rig) => {
+    const { open, errors, tools, status, wait } = await setUp(rig);
+    const { machine, keys } = await open(
+      {},
+      alarms("a", (key) => assert.notEqual(key, "bad", "broken bell")),
+    );
+    await machine.propose("set", { bad: 0, good: 10 });
+    await wait(20_000);
+    assert.deepEqual(await keys(), ["good"]);
+    // After 0, 1, 3, 7 and 15 s.
+    assert.deepEqual(errors, Array(5).fill("the command ring of the timer bad failed: broken bell"));
+    const { tasks, problems } = await status();
+    assert.deepEqual(tasks.failing, { timer: 1, effect: 0 });
+    assert.match(
+      problems[0]?.message ?? "",
+      /^failing: 1 timer; timer\/bad \(ring\), attempt \d: broken bell$/,
+    );
+    assert.deepEqual(await tools.dropTasks(["timer/bad", "timer/good"]), ["timer/bad"]);
+    await rig.until(async () => (await status()).problems.length === 0);
+    await wait(60_000);
+    assert.equal(errors.length, 5);
+  },
+);
+
+simulatedTest("an operator drops a task while three replicas write without a pause", async (rig) => {
+  const { open, tools } = await setUp(rig);
+  const replicas = await Promise.all([open(), open(), open()]);
+  await replicas[0].machine.propose("set", { doomed: hourMs, kept: hourMs });
+  let [isOver, commands] = [false, 0];
+  const load = replicas.map(async ({ machine }) => {
+    for (; !isOver; commands++) await machine.propose("fill", commands % 9);
+  });
+  await rig.until(() => commands > 30);
+  assert.deepEqual(await tools.dropTasks(["timer/doomed"]), ["timer/doomed"]);
+  isOver = true;
+  await Promise.all(load);
+  assert.ok(commands < 200, `it has waited for ${commands} commands`);
+  assert.deepEqual(
+    (await tools.readTasks()).map(({ key }) => key),
+    ["timer/kept"],
+  );
+});
+
+simulatedTest(
+  "a timer whose command a rollback has removed waits for it, and is reported as overdue",
+  async (rig) => {
+    const { open, status, untilDone, endpoints } = await setUp(rig);
+    const former = defineMachine({ initial: { rung: [] }, commands: {} });
+    await (await rig.connect({ endpoints })).machine("alarms", former);
+    const canary = await open();
+    await canary.machine.propose("set", { orphan: 1_000 });
+    await canary.client.close();
+    const [problem] = await rig.until(
+      async () => (await status()).problems.length > 0 && (await status()).problems,
+    );
+    assert.equal(
+      problem?.message,
+      "overdue by more than 10 s: 1 timer; timer/orphan (ring): no running replica has its command or handler",
+    );
+    const { keys } = await open();
+    await untilDone();
+    assert.deepEqual(await keys(), ["orphan"]);
+    await rig.until(async () => (await status()).problems.length === 0);
+  },
+);
+
+simulatedTest("an effect keeps its ID through a failure, a timeout and a kill", async (rig) => {
+  const { open, errors, untilDone, wait } = await setUp(rig);
+  const calls: { id: string; atMs: number; signal: AbortSignal }[] = [];
+  const mail = async (_: string, { id, signal }: { id: string; signal: AbortSignal }): Promise<void> => {
+    const count = calls.push({ id, atMs: rig.clock.now(), signal });
+    if (count === 1) throw new Error("greylisted");
+    if (count === 3) killed.client.destroy();
+    if (count < 4) await new Promise(() => undefined);
+  };
+  const { machine } = await open({ effects: { mail } });
+  const killed = await open({ effects: { mail } });
+  await machine.propose("send", ["a"]);
+  await wait(60_000);
+  await untilDone();
+  const id = calls[0]?.id ?? "";
+  assert.deepEqual(
+    calls.map((call) => call.id),
+    [id, id, id, id],
+  );
+  const gaps = calls.slice(1).map(({ atMs }, at) => Math.round((atMs - (calls[at]?.atMs ?? 0)) / 1_000));
+  assert.deepEqual(gaps, [1, 32, 30]);
+  assert.deepEqual(
+    calls.map(({ signal }) => (signal.reason as ClientError | undefined)?.code),
+    [undefined, "timeout", "closed", undefined],
+  );
+  assert.deepEqual(errors, [
+    `the effect mail with the ID ${id} failed: greylisted`,
+    `the effect mail with the ID ${id} failed: its handler has not ended within 30 s`,
+  ]);
+  await machine.propose("send", ["b", "b"]);
+  await untilDone();
+  assert.equal(new Set(calls.map((call) => call.id)).size, 3);
+});
+
+simulatedTest("a handler runs 16 times at once on each replica, and delays no other handler", async (rig) => {
+  const { open, untilDone, wait } = await setUp(rig);
+  const gate = Promise.withResolvers<void>();
+  const calls: string[] = [];
+  const handler = (input: string) => (calls.push(input), input === "sms" ? undefined : gate.promise);
+  const effects = { mail: handler, sms: handler };
+  const [{ machine }] = await Promise.all([open(), open({ effects }), open({ effects })]);
+  const mails = Array.from({ length: 100 }, (_, at) => String(at));
+  await machine.propose("send", [...mails, "sms"]);
+  await wait(2_000);
+  assert.deepEqual([calls.length, calls.includes("sms")], [33, true]);
+  gate.resolve();
+  await untilDone();
+  assert.deepEqual(calls.toSorted(), [...mails, "sms"].toSorted());
+});
+
+simulatedTest(
+  "a closing client lets a handler end and propose; a closed machine passes its effect on at once",
+  async (rig) => {
+    const { open, errors, tools, untilDone, wait } = await setUp(rig);
+    const calls: string[] = [];
+    const slow = await open({
+      effects: {
+        async mail(input) {
+          calls.push(input);
+          await wait(5_000);
+          await slow.client.mutex("log").run(() => slow.machine.propose("ring", "reported"));
+        },
+      },
+    });
+    await slow.machine.propose("send", ["slow"]);
+    await rig.until(() => calls.length === 1);
+    await slow.client.close();
+    assert.deepEqual(await tools.readTasks(), []);
+
+    const stuck = await open({
+      effects: {
+        mail: (input, { signal }) => (calls.push(input), aborted(signal).then(() => signal.throwIfAborted())),
+      },
+    });
+    assert.deepEqual(await stuck.keys(), ["reported"]);
+    await stuck.machine.propose("send", ["passed"]);
+    await rig.until(() => calls.length === 2);
+    await open({ effects: { mail: (input) => void calls.push(input) } });
+    const startMs = rig.clock.now();
+    await stuck.machine.close();
+    await untilDone();
+    assert.ok(rig.clock.now() - startMs < 1_000);
+    assert.deepEqual([calls, errors], [["slow", "passed", "passed"], []]);
+  },
+);
+
+simulatedTest(
+  "a machine in the format of 0.7.0 rejects tasks and long IDs until it is converted",
+  async (rig) => {
+    const { open, operator, untilDone } = await setUp(rig);
+    const lease = await operator.lease({ ttlSeconds: 60 });
+    const record = { replica: "old", version: 1, commands: {}, wallMs: Math.floor(rig.clock.wallNow()) };
+    await operator.put("/quorate/machine/alarms/running/replica/old", JSON.stringify(record), { lease });
+    const { machine, keys } = await open({ idRetentionMs: hourMs });
+    await assert.rejects(
+      machine.propose("set", { a: 0 }),
+      /setTimer works only in cluster\.machine.*converted/,
+    );
+    await assert.rejects(machine.propose("ring", "a", { id: "a" }), /keeps IDs for ten minutes only/);
+    await lease.revoke();
+    await machine.activate();
+    await machine.propose("set", { b: 0 }, { id: "a" });
+    await untilDone();
+    assert.deepEqual(await keys(), ["b"]);
+  },
+);
+
+simulatedTest(
+  "an ID lasts for its proposer's idRetentionMs at every replica, also after a checkpoint",
+  async (rig) => {
+    const { open, status, wait } = await setUp(rig);
+    const [long, short] = [await open({ idRetentionMs: hourMs / 2 }), await open()];
+    await long.machine.propose("ring", "long", { id: "long" });
+    await short.machine.propose("ring", "short", { id: "short" });
+    await long.machine.propose("fill", 300_000);
+    await rig.until(async () => (await status()).logBatches === 0);
+    await Promise.all([long.client.close(), short.client.close()]);
+    const { machine, keys } = await open();
+    const repeat = async () => {
+      for (const id of ["long", "short"]) await machine.propose("ring", id, { id });
+      return keys();
+    };
+    await wait(hourMs / 2 - 5_000);
+    assert.deepEqual(await repeat(), ["long", "short", "short"]);
+    await wait(120_000);
+    assert.deepEqual(await repeat(), ["long", "short", "short", "long"]);
+    for (const options of [
+      { idRetentionMs: 86_400 },
+      { idRetentionMs: Number.POSITIVE_INFINITY },
+      { effects: { mail: "send" } },
+      { effects: () => 0 },
+    ])
+      await assert.rejects(
+        open(options as never),
+        (error) => error instanceof ClientError && error.code === "invalid",
+      );
+  },
+  { timeout: hourMs },
+);
