@@ -87,12 +87,12 @@ describe("machines", () => {
     const effects = { mail: () => assert.fail("no\nroute") };
     const machine = await (await replica(context)).machine("tasks", code, { effects });
     await machine.propose("leave");
-    const failure = /! failing: 1 effect; (effect\/[\w-]+) \(mail\), attempt \d: no\\nroute\n/;
+    const failure = /! failing: 1 effect; (effect\/[\w-]+) \(mail\), attempt \d: no\\u000aroute\n/;
     const [, effect = ""] = await until(async () => failure.exec(await shell.ok("machine list")));
     await machine.close();
     assert.match(
       await shell.ok("machine get tasks --tasks"),
-      /^TASK +RUNS +DUE +ATTEMPTS +INPUT\neffect\S+ +mail +\S+Z +\d +\{ to: "ada" \}\n {4}! no\\nroute\ntimer\/a\\\w+\[31m +leave +\S+Z +0 +Set\(1\) \{ 1 \}\n$/,
+      /^TASK +RUNS +DUE +ATTEMPTS +INPUT\neffect\S+ +mail +\S+Z +\d +\{ to: "ada" \}\n {4}! no\\u000aroute\ntimer\/a\\\w+\[31m +leave +\S+Z +0 +Set\(1\) \{ 1 \}\n$/,
     );
     assert.equal(await shell.ok(`machine drop-task tasks ${effect}`), `Dropped ${effect}\n`);
     const again = await shell.run(`machine drop-task tasks ${effect}`);

@@ -61,6 +61,7 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
         stateBytesMax: 64 * 2 ** 20,
       },
       ...{ logBatches: 3, replicas: [{ replica: "web-1", version: 1, stopped: null }], problems: [] },
+      tasks: { overdue: { timer: 0, effect: 0 }, failing: { timer: 0, effect: 0 } },
     });
     assert.deepEqual(
       others.map(({ name, problems }) => [
@@ -103,6 +104,7 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
     for (const line of [
       'log_batches{machine="<b>a/\\"1\\"</b>\u001b[31m\\n"} 3',
       'version{machine="waiting"} 1',
+      'overdue_tasks{machine="waiting",kind="timer"} 0',
       'replicas{machine="stopped"} 2',
       'stopped_replicas{machine="stopped"} 1',
       'stopped_replicas{machine="waiting"} 0',
@@ -185,4 +187,23 @@ test("a server reports a growing state of a connect() client before it is full, 
   await growWhile("near-limit");
   assert.deepEqual(await titles(), ['critical: the state of the machine the "files" exceeds its limit']);
   await assert.rejects(machine.propose("grow"), { code: "too-large" });
+});
+
+test("the metrics and the doctor report an effect that fails", { timeout: 120_000 }, async (context) => {
+  const { cluster, metrics, findings } = await replica(context, "/quorate/");
+  const code = defineMachine({
+    initial: {},
+    commands: { pay: (_, __: undefined, { emit }) => emit("mail") },
+  });
+  const shop = await cluster.machine("shop", code, {
+    effects: { mail: () => assert.fail("no route") },
+    onError() {},
+  });
+  await shop.propose("pay");
+  await until(async () =>
+    (await metrics()).includes('quorate_machine_failing_tasks{machine="shop",kind="effect"} 1'),
+  );
+  const [found] = await findings();
+  assert.equal(found?.title, "timers or effects of the machine shop fail");
+  assert.equal(found.remedy.at(-1), "to give a task up: quorate machine drop-task shop TASK");
 });

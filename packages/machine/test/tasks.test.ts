@@ -60,7 +60,7 @@ const set =
 
 test("timers fire as a sorted list does, through replacements, removals and checkpoints", () => {
   const random = randomStream(1, "timers");
-  const draw = (count: number): number => Math.floor(random.next() * count);
+  const draw = (count: number): number => random.below(count);
   const model = new Map<string, { dueMs: number; number: number }>();
   const fired: number[] = [];
   let [state, number] = [newState(), 0];
