@@ -44,10 +44,10 @@ const firstId = 1001;
 const criticalSources = [
   "packages/{raft,store,archive}/src/**/*.ts",
   "packages/storage/src/{log-store.ts,{log,recovery,repair,snapshots}/**/*.ts}",
-  "packages/member/src/{life-cycle,forming}/**/*.ts",
+  "packages/member/src/{life-cycle,bootstrap}/**/*.ts",
   "packages/store-member/src/{rescue,begin-cluster,lessor,lease-calls,encryption/*}.ts",
   "packages/server/src/encryption/*.ts",
-  "packages/client/src/{leases,locks}/*.ts",
+  "packages/etcd-client/src/{leases,locks}/*.ts",
 ];
 
 /** The replacement for each operator. */
