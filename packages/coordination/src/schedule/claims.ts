@@ -1,77 +1,76 @@
 /**
- * The claims that one candidate makes on the runs of one schedule, from their sending until they have left the mirror.
+ * The claims that one candidate makes on the runs of one schedule, from their sending until they have left the mirror. All functions are pure.
  */
 
-import type { KeyValue } from "@quorate/etcd-client/key-value";
-import { op } from "@quorate/etcd-client/operation";
 import type { Candidate } from "./listing.ts";
-import type { ScheduleHub } from "./schedule-hub.ts";
 import { type ActiveRun, scheduleKeys } from "./schedule-state.ts";
-import type { Write } from "./write-batcher.ts";
+import type { ScheduleKeys } from "./schedule-status.ts";
 
-/** Tracks this candidate's claims on one schedule's runs. */
-export class Claims {
-  readonly candidate: Candidate;
-  private readonly hub: ScheduleHub;
-  private readonly prefix: string;
-  private readonly value: string;
-  /** The names of the claims that may be in the store, each with the function that ends its protection from the audit. */
-  private readonly owned = new Map<string, () => void>();
-  /** The claims that were sent and have not been seen, and the revisions that they compare. */
-  private readonly unseen = new Set<string>();
-  private unseenGuard = "";
+/** The part of a candidate that only reads the mirror. */
+export type CandidateView = Pick<
+  Candidate,
+  "value" | "sinceMs" | "createRevision" | "isListed" | "others" | "rivals" | "hasElder" | "rank"
+> & { readonly lease: { readonly id: bigint } };
 
-  constructor(hub: ScheduleHub, prefix: string, candidate: Candidate) {
-    this.candidate = candidate;
-    this.hub = hub;
-    this.prefix = prefix;
-    this.value = candidate.value;
-  }
+/** What the mirror shows of a schedule. It is valid until the runner next waits. */
+export type Observation = { readonly keys: ScheduleKeys; readonly candidate: CandidateView | null };
 
-  /** Whether a claim may still appear in the mirror. */
-  get hasUnseen(): boolean {
-    return this.unseen.size > 0;
-  }
+/** One candidate's claims, by the names of their keys. */
+export type Claims = {
+  /** The value of the candidate's keys; null without a candidate. */
+  readonly value: string | null;
+  /** The claims that may be in the store, and are protected from the lease's audit. */
+  readonly owned: readonly string[];
+  /** The claims that were sent, and may still appear in the mirror. */
+  readonly unseen: readonly string[];
+  /** The revisions that the unseen claims compare. */
+  readonly unseenGuard: string;
+};
 
-  /** Adds a claim to a transaction that compares the mirror's revision of the record. */
-  add(txn: Write["txn"], run: ActiveRun): Write["txn"] {
-    const { prefix, owned, candidate } = this;
-    const name = scheduleKeys.claim(run);
-    if (!owned.has(name)) owned.set(name, candidate.own(prefix, name));
-    this.unseen.add(name);
-    this.unseenGuard = this.guard;
-    return txn.if(candidate.listed).do(op.put(prefix + name, this.value, { lease: candidate.lease }));
-  }
+export const noClaims: Claims = { value: null, owned: [], unseen: [], unseenGuard: "" };
 
-  /** Whether the mirror shows an attempt as claimed by this candidate. */
-  has(run: ActiveRun): boolean {
-    return this.keys.get(scheduleKeys.claim(run))?.text() === this.value;
-  }
+/** The claims of this candidate. Those of an earlier one have ended with its lease. */
+export function claimsOf(claims: Claims, candidate: CandidateView | null): Claims {
+  const value = candidate?.value ?? null;
+  return value === claims.value ? claims : { ...noClaims, value };
+}
 
-  /** Returns the attempts whose claims have just appeared, each only once. Forgets the claims that are over. */
-  takeGranted(active: readonly ActiveRun[]): ActiveRun[] {
-    const { unseen, owned, keys } = this;
-    const granted = active.filter((run) => this.has(run) && unseen.delete(scheduleKeys.claim(run)));
-    if (this.unseenGuard !== this.guard) unseen.clear();
-    for (const [name, disown] of owned) {
-      if (unseen.has(name) || keys.get(name)?.text() === this.value) continue;
-      owned.delete(name);
-      disown();
-    }
-    return granted;
-  }
+/** Adds a claim whose transaction compares the observed revisions of the record and of the candidate key. */
+export function withClaim(claims: Claims, run: ActiveRun, observation: Observation): Claims {
+  const name = scheduleKeys.claim(run);
+  const add = (names: readonly string[]): readonly string[] =>
+    names.includes(name) ? names : [...names, name];
+  return {
+    ...claims,
+    owned: add(claims.owned),
+    unseen: add(claims.unseen),
+    unseenGuard: guardOf(observation),
+  };
+}
 
-  /** Leaves any claims to the lease's audit. */
-  forget(): void {
-    for (const disown of this.owned.values()) disown();
-  }
+/** Whether the mirror shows an attempt as claimed by this candidate. */
+export function hasClaim({ value }: Claims, keys: ScheduleKeys, run: ActiveRun): boolean {
+  return keys.get(scheduleKeys.claim(run))?.text() === value;
+}
 
-  private get keys(): ReadonlyMap<string, KeyValue> {
-    return this.hub.keysOf(this.prefix);
-  }
+/** Finds the attempts whose claims have just appeared, each only once, and the claims that are over. */
+export function takeGranted(
+  claims: Claims,
+  observation: Observation,
+  active: readonly ActiveRun[],
+): { readonly claims: Claims; readonly granted: readonly ActiveRun[]; readonly released: readonly string[] } {
+  const { keys } = observation;
+  const unseen = new Set(claims.unseen);
+  const granted = active.filter(
+    (run) => hasClaim(claims, keys, run) && unseen.delete(scheduleKeys.claim(run)),
+  );
+  if (claims.unseenGuard !== guardOf(observation)) unseen.clear();
+  const owned = claims.owned.filter((name) => unseen.has(name) || keys.get(name)?.text() === claims.value);
+  const released = claims.owned.filter((name) => !owned.includes(name));
+  return { claims: { ...claims, owned, unseen: [...unseen] }, granted, released };
+}
 
-  /** A claim can be granted only while this stays the same. */
-  private get guard(): string {
-    return `${this.keys.get(scheduleKeys.state)?.modRevision} ${this.candidate.createRevision}`;
-  }
+/** A claim can be granted only while this stays the same. */
+function guardOf({ keys, candidate }: Observation): string {
+  return `${keys.get(scheduleKeys.state)?.modRevision} ${candidate?.createRevision}`;
 }

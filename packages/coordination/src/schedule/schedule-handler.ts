@@ -19,6 +19,7 @@ import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { JobContext } from "./local-run.ts";
 import { RunQueue, type Turn } from "./run-queue.ts";
+import { sleepMsMax } from "./runner-step.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import {
   handlerOptionNames,
@@ -27,7 +28,7 @@ import {
   type ScheduleSettings,
 } from "./schedule-options.ts";
 import { claimableAt, doneUntil, type ScheduleRules } from "./schedule-rules.ts";
-import { ScheduleRunner, type ScheduleSource, sleepMsMax } from "./schedule-runner.ts";
+import { ScheduleRunner, type ScheduleSource } from "./schedule-runner.ts";
 import { isSameTiming, mustRetire, parseState, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { warningOf } from "./timing.ts";
 import { Wakeups } from "./wakeups.ts";
