@@ -31,7 +31,9 @@ const sources = mkdtempSync(join(tmpdir(), "quorate-zone-data-"));
 after(() => rmSync(sources, { recursive: true }));
 extractCommit(release, sources, ["packages/client/src", "packages/client/package.json"]);
 symlinkSync(resolve(import.meta.dirname, "../../node_modules"), join(sources, "node_modules"));
-const released = (await import(join(sources, "packages/coordination/src/schedule/schedule-rules.ts"))) as {
+const released = (await import(
+  join(sources, "packages/client/src/coordination/schedule/schedule-rules.ts")
+)) as {
   readonly nextStep: typeof nextStep;
 };
 
