@@ -216,7 +216,9 @@ async function runJob({ scripted, events, job }: Replica, name: string, context:
 }
 
 function optionsOf({ events }: Replica, values: Values): ScheduleOptions {
-  const given = Object.entries(values).map(([key, text]) => [key, /^\d+$/.test(text) ? Number(text) : text]);
+  const given = Object.entries(values).map(
+    ([key, text]) => [key, /^\d+$/.test(text) ? Number(text) : text] as const,
+  );
   return { ...Object.fromEntries(given), onError: (error) => events.push(`reports ${codeOf(error)}`) };
 }
 

@@ -234,7 +234,8 @@ function startAttempts(state: RunnerState, reading: Reading): RunnerOutput {
   const { record, rules, keys, lostUntilMs } = reading;
   const { claims, granted, released } = takeGranted(state.claims, reading, record?.active ?? []);
   const effects: RunnerEffect[] = released.map((name) => ({ type: "release-claim", name }));
-  let { attempts, unstarted } = state;
+  const attempts = [...state.attempts];
+  let { unstarted } = state;
   for (const run of granted) {
     if (record === null || run.isCanceled === true || isLocal(state, run)) continue;
     // The claim was sent before this replica knew of the loss.
@@ -243,7 +244,7 @@ function startAttempts(state: RunnerState, reading: Reading): RunnerOutput {
       continue;
     }
     const fencingToken = keys.get(scheduleKeys.claim(run))?.createRevision ?? 0;
-    attempts = [...attempts, { run, outcome: null }];
+    attempts.push({ run, outcome: null });
     effects.push({ type: "start-job", run, rules, fencingToken });
   }
   return { state: { ...state, claims, attempts, unstarted }, effects };
