@@ -3,6 +3,7 @@
  */
 
 import type { MemberReleases, Observer } from "@quorate/coordination/coordinator";
+import type { ProcessLinks } from "@quorate/coordination/process-links";
 import { type Channel, ChannelConnection } from "@quorate/etcd-client/channel";
 import type { Settings } from "@quorate/etcd-client/settings";
 import { Client, type ClientHooks } from "./client.ts";
@@ -53,6 +54,11 @@ export function abortClient(client: Client, cause: Error): void {
 /** Reports the client's background work. */
 export function observe(client: Client, observer: Observer): void {
   Client.observe(client, observer);
+}
+
+/** Lets the client's shards call those of other processes. Call it before the first `shards`. */
+export function linkProcesses(client: Client, links: ProcessLinks): void {
+  Client.coordinatorOf(client).links = links;
 }
 
 /** Lowers the number of scheduled runs that start at once, for simulation. */

@@ -21,6 +21,7 @@ import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
 import { ScheduleClock } from "./schedule/schedule-clock.ts";
+import type { ProcessLinks } from "./shards/process-links.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import { Shutdown } from "./shutdown.ts";
 
@@ -66,6 +67,8 @@ export class Coordinator {
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
   observer: Observer | null = null;
+  /** Only the processes of `join()` can call each other. */
+  links: ProcessLinks | null = null;
   /** Only `join()` knows the releases of the application's replicas, because they are the members. */
   memberReleases: MemberReleases = "unknown";
   /** How many runs each handler may have at once, and the declared schedules together. */
