@@ -227,14 +227,14 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
       ...(life.settings.isTemporary && { handshakeTimeoutMs: temporaryHandshakeMs }),
       ...settings.linkLimits,
     },
-    onTunnel: forming?.replica && ((socket) => forming.replica?.serve(socket)),
+    onTunnel: forming?.replica && ((socket, keep) => forming.replica?.serve(socket, keep)),
     isExpected: (peer, addresses) => guard?.isExpected(peer, addresses) ?? false,
     onEvent: (event) => {
       if (!guard?.take(event)) reportEvent(event);
       else if (event.kind !== "refused-by-peer") linkErrors.note(event);
     },
   });
-  forming?.replica?.onListening?.();
+  forming?.replica?.onListening?.(transport.advertised);
   const logPlace = LogStore.place(disk, settings.dataDir, {
     ...((settings.replica !== undefined || forming?.placement.isTemporary === true) && {
       segmentBytes: replicaSegmentBytes,

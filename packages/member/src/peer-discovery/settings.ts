@@ -66,8 +66,8 @@ export type ReplicaRole = {
   /** Whether its data may end with its process. */
   readonly isTemporary: boolean;
   readonly asClient: ClientWhen;
-  /** Takes the tunnel of a replica that acts as a client. */
-  serve(tunnel: Tunnel): void;
+  /** Takes the tunnel of another process. It ends with the member, unless `keep` is called. */
+  serve(tunnel: Tunnel, keep: () => void): void;
   /** Whether the application of such a replica has begun to close, and is still ending its work. */
   hasClosingClients?(): boolean;
   /** Whether its own application has called `close()`. Only such a stop waits for a voter that is being replaced. */
@@ -86,7 +86,7 @@ export type ReplicaRole = {
   /** Whether an earlier process in this place has left its cluster on the way to a crash, so that a failing replica may have the only copy. */
   readonly hasLeftCopy?: boolean;
   /** Called when the member has found its own address and listens, just before it opens its data. */
-  readonly onListening?: () => void;
+  readonly onListening?: (advertised: readonly string[]) => void;
 };
 
 export type Forming = {

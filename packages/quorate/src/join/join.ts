@@ -98,9 +98,8 @@ async function createClient(
   { client: { options, mayCompact }, reports }: JoinPlan,
 ): Promise<Connected> {
   const { member, leases } = replica;
-  const { abortClient, applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
-    "@quorate/client/embedded"
-  );
+  const { abortClient, applyHoldNotice, createEmbeddedClient, isFailure, linkProcesses, observe } =
+    await import("@quorate/client/embedded");
   const { checkFunction } = await import("@quorate/etcd-client/arguments");
   const { coordination } = options;
   if (coordination?.onRun !== undefined) checkFunction("coordination.onRun", coordination.onRun);
@@ -129,6 +128,7 @@ async function createClient(
     () => (member.status.state === "unavailable" ? member.status.message : ""),
     { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind), hooks: replica.hooks },
   );
+  linkProcesses(client, member.pipes);
   observe(client, {
     replacesWarnings: reports.log !== undefined,
     onUnhandled(text, stack) {

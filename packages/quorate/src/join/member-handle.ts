@@ -9,6 +9,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { ThreadChannel } from "./calls/thread-channel.ts";
 import { keepUntilExit } from "./directory/closed-copy.ts";
+import { ThreadPipes } from "./pipes/thread-pipes.ts";
 import { type ClusterStatus, withoutMember } from "./protocol/cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./protocol/join-error.ts";
 import {
@@ -47,6 +48,7 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
 /** A member in a worker thread. The thread keeps the process alive until it is stopped. */
 export class MemberHandle {
   readonly channel: ThreadChannel;
+  readonly pipes: ThreadPipes = new ThreadPipes((request) => this.outbox.send(request));
   /** Resolves when the member has caught up with its leader. */
   readonly ready: Promise<Ready>;
   /** Resolves as soon as the member has failed or its thread has died. */
@@ -92,7 +94,8 @@ export class MemberHandle {
       // Under `node --watch`, Node reports the thread's imports on the same port.
       if (!Array.isArray(messages)) return;
       for (const message of messages as readonly FromThread[]) {
-        if (message.kind === "ready") ready.resolve(message);
+        if (message.kind === "pipe") this.pipes.receive(message);
+        else if (message.kind === "ready") ready.resolve(message);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
         else if (message.kind === "log") this.write(message);
         else if (message.kind === "health") this.noteStatus(message.status);
@@ -116,6 +119,7 @@ export class MemberHandle {
       Atomics.store(this.ended, 0, 1);
       if (this.stopping === null)
         failed.resolve(new JoinError("crashed", `the member's thread has exited with code ${code}`));
+      this.pipes.end();
     });
   }
 

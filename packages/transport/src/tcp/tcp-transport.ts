@@ -63,8 +63,8 @@ export type TcpTransportOptions = {
   readonly followsMoves?: boolean;
   /** Decides on a hello from an unknown ID, or from a known one at new addresses. A string says why it cannot decide yet, which rejects the hello too. Default: all are admitted. @internal */
   readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean | string;
-  /** Takes the socket of each tunnel; see `Inquirer.tunnel`. The transport destroys it when it closes. @internal */
-  readonly onTunnel?: ((socket: Socket) => void) | undefined;
+  /** Takes the socket of each tunnel; see `Inquirer.tunnel`. The transport destroys it when it closes, unless `keep` was called. @internal */
+  readonly onTunnel?: ((socket: Socket, keep: () => void) => void) | undefined;
   /** Members that were removed, ever. */
   readonly tombstones?: Iterable<NodeId>;
   readonly limits?: Partial<TcpLimits>;
@@ -90,7 +90,8 @@ export class TcpTransport implements Transport {
   private readonly isExpected: NonNullable<TcpTransportOptions["isExpected"]>;
   private readonly owner: PeerOwner;
   private readonly onTunnel: TcpTransportOptions["onTunnel"];
-  private readonly tunnels = new Set<Socket>();
+  /** Each with whether it outlasts the transport. */
+  private readonly tunnels = new Map<Socket, boolean>();
   private handlers: TransportHandlers | null = null;
   private receivers: SnapshotReceivers | null = null;
   /** Peers to report as unreachable once the current call is over. */
@@ -198,7 +199,7 @@ export class TcpTransport implements Transport {
       onInquiry: handlers.onInquiry === undefined ? null : (bytes) => this.answerInquiry(bytes),
       onIsolatedInquiry:
         handlers.onIsolatedInquiry === undefined ? null : (bytes) => this.answerInquiry(bytes),
-      onTunnel: this.onTunnel === undefined ? null : (socket) => this.keepTunnel(socket),
+      onTunnel: this.onTunnel === undefined ? null : (socket) => this.takeTunnel(socket),
     });
     this.scheduleTick();
   }
@@ -345,14 +346,17 @@ export class TcpTransport implements Transport {
     this.environment.tls?.close();
     this.requests.failAll("the transport was closed");
     for (const peer of this.peersById.values()) this.removePeer(peer, "the transport is closing");
-    for (const socket of this.tunnels) socket.destroy();
-    await Promise.all([...this.sending, this.receivers?.close(), this.acceptor.close()]);
+    for (const [socket, isKept] of this.tunnels) if (!isKept) socket.destroy();
+    const closing = [...this.sending, this.receivers?.close()];
+    // The port is free at once, but the acceptor's promise waits for all connections.
+    const released = this.acceptor.close();
+    await Promise.all([...this.tunnels.values()].includes(true) ? closing : [...closing, released]);
   }
 
-  private keepTunnel(socket: Socket): void {
-    this.tunnels.add(socket);
+  private takeTunnel(socket: Socket): void {
+    this.tunnels.set(socket, false);
     socket.once("close", () => this.tunnels.delete(socket));
-    this.onTunnel?.(socket);
+    this.onTunnel?.(socket, () => void (socket.destroyed || this.tunnels.set(socket, true)));
   }
 
   private async answerInquiry(bytes: Uint8Array): Promise<Uint8Array> {

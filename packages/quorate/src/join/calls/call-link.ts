@@ -78,6 +78,8 @@ export class CallLink {
   readonly closed: Promise<void>;
   /** Set whenever bytes arrive. */
   hasHeard = false;
+  /** Called instead of any message if the first byte is 255, which begins no valid length. The socket is then paused, and unread. */
+  onOtherProtocol = (): void => this.close();
   private readonly socket: Socket;
   private readonly onMessage: (message: LinkMessage) => void;
   private outgoing: Uint8Array[] = [];
@@ -127,6 +129,11 @@ export class CallLink {
   }
 
   private read(chunk: Buffer): void {
+    if (this.incoming.length === 0 && chunk[0] === 0xff) {
+      this.detach();
+      this.socket.pause().unshift(chunk);
+      return this.onOtherProtocol();
+    }
     this.hasHeard = true;
     this.incoming.push(chunk);
     this.incomingBytes += chunk.length;

@@ -22,6 +22,8 @@ export class ServedLinks {
   onGuest: () => void = () => undefined;
   /** Finds the route for a caller that asks for a member's client API. */
   findRoute: (note: Note) => Promise<Route> = () => Promise.resolve("this replica serves no commands");
+  /** Takes a connection that concerns the pipes between processes. */
+  onPipe: (socket: Socket, isLocal: boolean) => void = (socket) => socket.destroy();
   private readonly router: CallRouter;
   private readonly clock: Clock;
   /** The links whose callers have spoken, in the order in which they are invited. */
@@ -66,8 +68,8 @@ export class ServedLinks {
     return areLeaving();
   }
 
-  /** Without a `kind`, only the command line is served. */
-  accept(socket: Socket, kind: LinkKind | null): void {
+  /** Without a `kind`, only the command line and pipes are served. `keep` lets a tunnel outlast its member. */
+  accept(socket: Socket, kind: LinkKind | null, keep?: () => void): void {
     const peer = `${socket.remoteAddress ?? "same-directory"}:${socket.remotePort ?? ++this.count}`;
     const caller = this.router.connect((response) => link.send(response), peer);
     const link = new CallLink(socket, (message) => {
@@ -84,6 +86,11 @@ export class ServedLinks {
         this.onReport(message.note);
       } else if (message.kind !== "status") caller.receive(message);
     });
+    link.onOtherProtocol = () => {
+      this.all.delete(link);
+      keep?.();
+      this.onPipe(socket, kind === "guest");
+    };
     this.all.add(link);
     if (this.isDismissing) link.close();
     void link.closed.then(() => {

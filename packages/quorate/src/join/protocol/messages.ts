@@ -68,12 +68,36 @@ export type CallResponse = { readonly id: number } & (
     }
 );
 
+/** What both ends of a pipe to another process send. */
+type PipeTraffic =
+  | { readonly step: "data"; readonly id: number; readonly frame: Uint8Array }
+  | { readonly step: "close"; readonly id: number };
+
+/** The application's part of its pipes. `consumed` returns flow-control credit. */
+export type PipeRequest = { readonly kind: "pipe" } & (
+  | PipeTraffic
+  | { readonly step: "serve" }
+  | { readonly step: "open"; readonly id: number; readonly address: string }
+  | { readonly step: "consumed"; readonly id: number; readonly bytes: number }
+);
+
+/** The thread's part of them. */
+export type PipeEvent = { readonly kind: "pipe" } & (
+  | PipeTraffic
+  | { readonly step: "accept"; readonly id: number }
+  | { readonly step: "address"; readonly address: string | null }
+);
+
+/** The thread stops reading a pipe when this much of it has not been consumed. */
+export const pipeWindowBytes = 1024 * 1024;
+
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
 /** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
 export type ToThread =
   | CallRequest
+  | PipeRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
   | { readonly kind: "stop" }
@@ -85,6 +109,7 @@ export type Ready = { readonly urls: readonly string[]; readonly shareDir: strin
 
 export type FromThread =
   | CallResponse
+  | PipeEvent
   | {
       readonly kind: "log";
       readonly level: LogLevel;

@@ -201,7 +201,7 @@ export class Replica {
     const client = new ClientRole(router, clock, (status) => this.followMember(status));
     const replica: ReplicaRole = {
       ...{ isTemporary, asClient },
-      serve: (tunnel) => this.links.accept(tunnel, this.isCurrent ? "client" : null),
+      serve: (tunnel, keep) => this.links.accept(tunnel, this.isCurrent ? "client" : null, keep),
       hasClosingClients: () => this.links.hasClosingClients(),
       isClosing: () => this.isClosing,
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),

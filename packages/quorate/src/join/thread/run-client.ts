@@ -3,6 +3,7 @@
  * no member accepts its tunnel, because a last member waits for nodes that have polled it.
  */
 
+import type { Socket } from "node:net";
 import { completeSettings, peerAccess, peerAddress } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -24,7 +25,7 @@ export type Reports = {
 const pollEveryMs = 500;
 
 /** Reaches the members' peer ports with the cluster's credentials, but not as a member. The caller closes it. */
-export function openOutsiderDiscovery(
+function openOutsiderDiscovery(
   settings: ReturnType<typeof completeSettings>,
 ): ReturnType<typeof openDiscovery> {
   const { join: names = [], advertisePeerUrls, joinClusterId, clusterToken } = settings;
@@ -34,6 +35,12 @@ export function openOutsiderDiscovery(
     clusterId: joinClusterId ?? clusterIdOf(clusterToken),
     memberId: 1 + host.random.below(2 ** 48),
   });
+}
+
+/** Opens one tunnel in that way. Null if that fails. */
+export async function openTunnel(settings: ThreadData["settings"], address: string): Promise<Socket | null> {
+  const discovery = openOutsiderDiscovery(completeSettings(settings));
+  return discovery.openTunnel(address).finally(() => discovery.close());
 }
 
 /** Runs until the signal is aborted. */

@@ -11,6 +11,7 @@ import { CallRouter } from "../calls/call-router.ts";
 import { Upstream } from "../calls/upstream.ts";
 import { isPrivate, ResumableDirectory } from "../directory/resumable-directory.ts";
 import { SharedDirectory } from "../directory/shared-directory.ts";
+import { LazyPipes } from "../pipes/lazy-pipes.ts";
 import { withoutMember } from "../protocol/cluster-status.ts";
 import { JoinError } from "../protocol/join-error.ts";
 import {
@@ -28,6 +29,9 @@ const retryMs = 20;
 const pingEveryMs = 1000;
 const silentPingsMax = 3;
 const repeatFailureMs = 2000;
+/** How long the thread stays for the last bytes of its pipes, and for callers to leave those of its guests. */
+const pipesWaitMs = 5000;
+const pipesExitWaitMs = 200;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
 const data = workerData as ThreadData;
@@ -40,11 +44,21 @@ let directory = new SharedDirectory(data.settings.dataDir);
 const exiting = new AbortController();
 const stopping = new AbortController();
 const departure = Promise.withResolvers<boolean>();
+const pipes = new LazyPipes({
+  send: (event) => outbox.send(event),
+  connect: async () => (data.storage.kind === "none" ? null : directory.connect()),
+  openTunnel: async (address) =>
+    data.settings.join === undefined
+      ? null
+      : (await import("./run-client.ts")).openTunnel(data.settings, address),
+});
+stopping.signal.addEventListener("abort", () => pipes.stop());
 const context: OwnerContext = {
   ...data,
   configuredAtMs: Date.now(),
   outbox,
   router,
+  pipes,
   resumable,
   exit: exiting.signal,
   departure: departure.promise,
@@ -63,6 +77,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") noteSample({ ...request.sample, prefix: data.prefix });
+    else if (request.kind === "pipe") pipes.receive(request);
     else application.receive(request);
   }
 });
@@ -117,6 +132,7 @@ export async function runMember(): Promise<void> {
     });
   }
   await directory.release();
+  await pipes.finish(exiting.signal.aborted ? pipesExitWaitMs : pipesWaitMs);
   outbox.flush();
   // This ends only the thread.
   process.exit();
@@ -169,9 +185,11 @@ async function runAsGuest(): Promise<boolean> {
       const message = `waiting for ${note.name}, which another process runs with the same options; a separate replica needs its own port`;
       outbox.send({ kind: "log", level: "info", message, fields: { event: "join-waiting" } });
     }
+    const isFirst = owner === null;
     // A resumable directory belongs to one name, except for its random suffix.
     owner = resumable === null ? (note.name ?? owner) : name;
     if (owner !== name) return upstream.end();
+    if (isFirst) pipes.assume({ kind: "guest" });
     if (note.status?.reason === "awaits-init" && note.status.message !== status.message)
       outbox.send({
         kind: "log",

@@ -32,14 +32,16 @@ import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
 import { RecordWatch } from "../holds/process-record.ts";
 import { findRecordsOfFormat1 } from "../holds/record-migration.ts";
+import type { LazyPipes } from "../pipes/lazy-pipes.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
 import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
-import { openOutsiderDiscovery, type Reports } from "./run-client.ts";
+import { openTunnel, type Reports } from "./run-client.ts";
 
 export type OwnerContext = ThreadData & {
   readonly outbox: Outbox<FromThread>;
   readonly router: CallRouter;
+  readonly pipes: LazyPipes;
   readonly resumable: ResumableDirectory | null;
   /** Aborted just before `signal` if the process exits. */
   readonly exit: AbortSignal;
@@ -200,16 +202,16 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
   const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
-  const openTunnel = async (address: string): Promise<Socket | null> => {
-    const discovery = openOutsiderDiscovery(completeSettings(settings));
-    return discovery.openTunnel(address).finally(() => discovery.close());
-  };
-  replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, openTunnel);
+  replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, (address) =>
+    openTunnel(settings, address),
+  );
+  replica.links.onPipe = (socket, isLocal) => context.pipes.accept(socket, isLocal);
   const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
   const error = await directory.listen(onGuest);
   directory.watch(() => endAsReplaced(context), onGuest);
   if (error !== null && storage.kind !== "random")
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
+  if (settings.join === undefined) context.pipes.assume({ kind: "owner", peerAddress: "" });
   // Temporary replicas without an archive take no orders.
   const closeInit =
     isTemporary && (settings.archive ?? null) === null
@@ -239,7 +241,7 @@ function isDown({ state }: ReplicaStatus): boolean {
 }
 
 async function startServer(
-  { settings, resumable, prefix, configuredAtMs }: OwnerContext,
+  { settings, resumable, prefix, configuredAtMs, pipes }: OwnerContext,
   log: ServerLog,
   options: Parameters<ReplicaDeps["start"]>[0],
 ): ReturnType<ReplicaDeps["start"]> {
@@ -259,7 +261,10 @@ async function startServer(
         replica: {
           ...options.replica,
           hasLeftCopy: resumable?.hasLeftCopy === true,
-          onListening: () => resumable?.noteOpening(),
+          onListening([peerAddress = ""]) {
+            resumable?.noteOpening();
+            pipes.assume({ kind: "owner", peerAddress });
+          },
         },
       }),
       recentLog: () => recent.lines(),
