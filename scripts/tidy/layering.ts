@@ -75,7 +75,7 @@ const libraries = {
 
 /** The packages of `verification/`. Of the product, only `cli` imports them. */
 const verification = {
-  testkit: layer("budget raft transport store member store-member archive etcd-client client"),
+  testkit: layer("budget raft transport store member store-member archive etcd-client coordination client"),
   sim: layer(`${serverStack} etcd-client client discovery dashboard testkit`),
   "stack-sim": layer(
     `budget ${serverStack} archive dashboard daemon ${clientStack} discovery operations quorate testkit sim`,

@@ -15,6 +15,7 @@ import { Schedule } from "@quorate/coordination/schedule";
 import type { ScheduleOptions } from "@quorate/coordination/schedule-options";
 import { Schedules } from "@quorate/coordination/schedules";
 import { Semaphore, type SemaphoreOptions } from "@quorate/coordination/semaphore";
+import { type ShardHold, type ShardMethods, Shards, type ShardsOptions } from "@quorate/coordination/shards";
 import { SharedMachine, type SharedMachineOptions } from "@quorate/coordination/shared-machine";
 import { SharedMap, type SharedMapOptions } from "@quorate/coordination/shared-map";
 import { Singleton, type SingletonOptions, type SingletonTask } from "@quorate/coordination/singleton";
@@ -362,6 +363,26 @@ export class Client implements AsyncDisposable {
    */
   singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
     return new Singleton(this.coordinator, name, task, options);
+  }
+
+  /**
+   * Spreads keys over the processes that declare this name, so that each key has one holder, which any process can call. `open` gets a key's
+   * hold, and returns that key's methods. An object opens at its first call, or with the option `keys` as soon as its key is assigned. It loses
+   * its memory at every move. The call returns at once. A second call with the same name and an `open` stops the earlier holder, with a
+   * process warning. Without `open`, this process only calls.
+   * @throws {ClientError} `invalid` or `closed`.
+   */
+  shards<Methods extends ShardMethods | void>(
+    name: string,
+    open: (hold: ShardHold) => Methods | Promise<Methods>,
+    options?: ShardsOptions,
+  ): Shards<Methods>;
+  shards<Methods = Record<string, (input?: unknown) => unknown>>(name: string): Shards<Methods>;
+  shards(
+    name: string,
+    ...declaration: [open?: (hold: ShardHold) => unknown, options?: ShardsOptions]
+  ): Shards<unknown> {
+    return new Shards(this.coordinator, name, declaration);
   }
 
   /**

@@ -32,6 +32,13 @@ export type { ScheduleInfo, ScheduleStatus } from "@quorate/coordination/schedul
 export type { Schedules, StoredScheduleOptions } from "@quorate/coordination/schedules";
 export type { Semaphore, SemaphoreOptions } from "@quorate/coordination/semaphore";
 export type {
+  ShardCallOptions,
+  ShardHold,
+  ShardHolderInfo,
+  Shards,
+  ShardsOptions,
+} from "@quorate/coordination/shards";
+export type {
   MachineCallOptions,
   MachineChange,
   MachineProposeOptions,

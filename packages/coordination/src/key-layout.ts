@@ -5,7 +5,15 @@
 
 /** The first part of a primitive's keys, after the client's prefix. */
 export type Kind =
-  "singleton" | "schedule" | "stored-schedule" | "semaphore" | "map" | "machine" | "counter" | "rate-limit";
+  | "singleton"
+  | "schedule"
+  | "stored-schedule"
+  | "semaphore"
+  | "map"
+  | "machine"
+  | "counter"
+  | "rate-limit"
+  | "shards";
 
 /** A key in the queue of a singleton or a semaphore. `json` may throw. */
 export type QueueEntry = { readonly createRevision: number; json(): unknown };

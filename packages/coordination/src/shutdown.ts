@@ -6,11 +6,11 @@
  *
  * | phase | has | is stopped |
  * |---|---|---|
- * | `jobs` | schedules, their handlers, and machines' timers and effects | at once |
+ * | `jobs` | schedules, their handlers, machines' timers and effects, and the holders of shards | at once |
  * | `singletons` | singletons | at once |
  * | `permits` | permits, locks with work, and requests for them | at once |
  * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
- * | `rest` | counters, rate limits and machines, which all work may use | last |
+ * | `rest` | counters, rate limits, machines and the calls of shards, which all work may use | last |
  *
  * Meanwhile `work/open-waits.ts` ends what that work would wait for without end.
  */

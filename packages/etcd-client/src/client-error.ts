@@ -35,6 +35,8 @@ export type ClientErrorCode =
   | "skipped"
   /** A machine's command threw, and changed nothing. */
   | "command-failed"
+  /** A method of `shards`, or its `open`, threw. */
+  | "call-failed"
   /** A machine's version is not activated, or cannot be: a running replica lacks it, or its migration fails. */
   | "version-inactive"
   /** This replica does not serve a machine, because its code or its heap cannot use the stored state. */

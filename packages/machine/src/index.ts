@@ -37,4 +37,4 @@ export { type Claim, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 export { TaskTable } from "./tasks/task-table.ts";
 
 export { runQuery } from "./transaction.ts";
-export { copyValue, readValue, writeValue } from "./value-codec.ts";
+export { copyValue, Encoder, readValue, writeValue } from "./value-codec.ts";

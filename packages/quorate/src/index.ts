@@ -29,6 +29,8 @@ export type {
   Schedule,
   ScheduleInfo,
   Semaphore,
+  ShardHold,
+  Shards,
   SharedMachine,
   SharedMap,
   Singleton,

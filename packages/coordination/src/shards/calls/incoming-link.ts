@@ -1,0 +1,80 @@
+/**
+ * The holder's end of a link from another process.
+ */
+
+import type { ByteReader } from "@quorate/foundation/record-reader";
+import type { Coordinator } from "../../coordinator.ts";
+import { type Destination, type Exchange, encodeValue, failed, type Reply } from "../exchange.ts";
+import type { Pipe } from "../process-links.ts";
+import { type Frame, FrameKind, Wire } from "./wire.ts";
+
+/** Passes a caller's requests on, and sends their replies. When the link ends, they are canceled. */
+export class IncomingLink {
+  readonly wire: Wire;
+  /** Resolves when the link has ended. */
+  readonly closed: Promise<void>;
+  private readonly destination: Destination;
+  private readonly exchanges = new Map<number, Exchange>();
+  private hasSaidBye = false;
+
+  constructor(coordinator: Coordinator, pipe: Pipe, destination: Destination, silenceMsMax: () => number) {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.closed = promise;
+    this.destination = destination;
+    this.wire = new Wire(coordinator, {
+      onFrame: (kind, number, fields) => this.receive(kind, number, fields),
+      onClose: () => {
+        for (const exchange of this.exchanges.values()) exchange.cancel();
+        this.exchanges.clear();
+        resolve();
+      },
+      isBusy: () => this.exchanges.size > 0,
+      silenceMsMax,
+    });
+    this.wire.accept(pipe);
+  }
+
+  /** Takes no further request, so that the caller can send elsewhere whatever is on its way. The caller then closes the link. */
+  sayBye(): void {
+    this.hasSaidBye = true;
+    for (const [number, exchange] of this.exchanges) {
+      if (exchange.withdraw()) continue;
+      exchange.cancel();
+      this.wire.send(frameOf(number, failed("lost", "its holder has closed", "unknown")));
+    }
+    this.exchanges.clear();
+    this.wire.send({ kind: FrameKind.bye, number: 0 });
+  }
+
+  private receive(kind: number, number: number, fields: ByteReader): void {
+    const { exchanges } = this;
+    if (kind === FrameKind.widen) return exchanges.get(number)?.widen(fields.varint());
+    if (kind === FrameKind.cancel) {
+      exchanges.get(number)?.cancel();
+      return void exchanges.delete(number);
+    }
+    if ((kind !== FrameKind.call && kind !== FrameKind.stream) || this.hasSaidBye) return;
+    const request = {
+      token: fields.varint(),
+      process: fields.exactText(),
+      shard: fields.exactText(),
+      key: fields.exactText(),
+      method: fields.exactText(),
+      input: fields.rest(),
+      isStream: kind === FrameKind.stream,
+    };
+    const onReply = (reply: Reply): void => {
+      if (reply.kind !== "item" && reply.kind !== "started") exchanges.delete(number);
+      this.wire.send(frameOf(number, reply));
+    };
+    exchanges.set(number, this.destination.request(request, onReply));
+  }
+}
+
+function frameOf(number: number, reply: Reply): Frame {
+  if (reply.kind === "failed")
+    return { kind: FrameKind.failed, number, payload: encodeValue("the failure", reply.failure) };
+  if (reply.kind === "result" || reply.kind === "item")
+    return { kind: FrameKind[reply.kind], number, payload: reply.value };
+  return { kind: FrameKind[reply.kind === "unsent" ? "moved" : reply.kind], number };
+}

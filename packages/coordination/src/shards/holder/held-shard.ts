@@ -1,0 +1,171 @@
+/**
+ * One shard that this process holds, from its claim until it may pass on.
+ *
+ * A drain queues new calls, lets running ones finish, aborts the signal, refuses the queue and disposes of the objects. A running method
+ * may await a call into its own shard, so after each second the drain admits the calls that wait. After five it aborts the signal anyway.
+ */
+
+import { onAbort } from "@quorate/etcd-client/abort";
+import { ClientError } from "@quorate/etcd-client/error";
+import type { Lease } from "@quorate/etcd-client/lease";
+import { patienceMs } from "@quorate/etcd-client/running-work";
+import { lostError } from "../../errors.ts";
+import { createHold, type Hold } from "../../hold.ts";
+import { failed, moved, type Reply, waitingMax } from "../exchange.ts";
+import { type ProcessRecord, shardKeys } from "../shard-layout.ts";
+import type { KnownHold } from "../shard-view.ts";
+import type { Host } from "./host.ts";
+import type { Invocation } from "./invocation.ts";
+import { KeyObject, objectBytes, type ShardState } from "./key-object.ts";
+
+/** Each is called at most once. */
+export type ShardEvents = {
+  /** A drain has taken longer than five seconds. */
+  readonly onBlocked: (shard: HeldShard) => void;
+  /** Its work has exceeded `stopTimeoutMs`. */
+  readonly onGivenUp: (shard: HeldShard) => void;
+  /** Its key may be deleted. */
+  readonly onEnded: (shard: HeldShard) => void;
+};
+
+const admitAfterMs = 1_000;
+
+/** The hold of a shard, and the objects of its keys. */
+export class HeldShard implements ShardState {
+  readonly id: string;
+  readonly hold: Hold;
+  isServing = true;
+  private readonly host: Host;
+  private readonly lease: Lease;
+  private readonly events: ShardEvents;
+  private readonly abort: (reason: ClientError) => void;
+  private readonly objects = new Map<string, KeyObject>();
+  private isLost = false;
+  /** Cancels the timer of a drain; null without one. */
+  private cancelTimer: (() => void) | null = null;
+  private readonly forgetLease: () => void;
+  /** The keys whose work a drain is waiting for. */
+  private busy: KeyObject[] = [];
+
+  constructor(host: Host, { shard, token }: KnownHold, lease: Lease, events: ShardEvents) {
+    const { view } = host;
+    // First, so that the hold is known to be lost when its signal is aborted.
+    this.forgetLease = onAbort(lease.signal, () => this.lose(lostError(view.subject, lease.signal.reason)));
+    const { hold, end } = createHold(view.subject, view.prefix + shardKeys.held + shard, token, lease);
+    this.id = shard;
+    this.hold = hold;
+    this.host = host;
+    this.lease = lease;
+    this.events = events;
+    this.abort = end;
+    if (host.mode === "key") this.objectOf(shard.slice(shard.indexOf("/") + 1)).wake();
+  }
+
+  /** The keys whose work has not ended. */
+  get blocked(): ProcessRecord["blocked"] {
+    return Array.from(this.objects.values(), ({ key, work }) => ({ key, work }));
+  }
+
+  /** Reading the clock ends a lease that has expired, and so this hold. */
+  readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
+
+  /** Why it does not take a call for a key now; null if it does. */
+  findRefusal(key: string): Reply | null {
+    if (!this.isExclusive() || this.hold.signal.aborted) return moved;
+    const object = this.objects.get(key);
+    if (object === undefined && !this.host.coordinator.budget.hasRoom(objectBytes))
+      return failed("busy", "its holder has no memory for another object", "refused");
+    return (object?.queue.size ?? 0) < waitingMax
+      ? null
+      : failed("busy", `${waitingMax} calls are waiting at its holder`, "refused");
+  }
+
+  /** Queues a call that has no refusal. */
+  accept(call: Invocation): void {
+    const object = this.objectOf(call.request.key);
+    call.waitIn(object.queue);
+    object.wake();
+  }
+
+  drain(): void {
+    if (!this.isServing) return;
+    const { clock } = this.host.coordinator;
+    this.isServing = false;
+    const wait = (waitedMs: number): void => {
+      this.cancelTimer = clock.setTimer(() => {
+        if (waitedMs + admitAfterMs >= patienceMs) {
+          this.close(this.movedError());
+          return this.events.onBlocked(this);
+        }
+        wait(waitedMs + admitAfterMs);
+        for (const object of this.objects.values()) {
+          for (const call of object.queue) call.isAdmitted = true;
+          object.wake();
+        }
+      }, admitAfterMs);
+    };
+    wait(0);
+    this.noteQuiet();
+  }
+
+  /** Ends the hold at once, because another process may have the shard. */
+  lose(reason: ClientError): void {
+    if (this.isLost) return;
+    this.isLost = true;
+    for (const object of this.objects.values()) object.abandon(reason);
+    this.close(reason);
+  }
+
+  noteQuiet(): void {
+    if (this.isServing || this.hold.signal.aborted) return;
+    while (this.busy.at(-1)?.isBusy === false) this.busy.pop();
+    if (this.busy.length === 0) this.busy = [...this.objects.values()].filter(({ isBusy }) => isBusy);
+    if (this.busy.length === 0) this.close(this.movedError());
+  }
+
+  forget(key: string): void {
+    this.objects.delete(key);
+  }
+
+  private objectOf(key: string): KeyObject {
+    let object = this.objects.get(key);
+    if (object === undefined) this.objects.set(key, (object = new KeyObject(this.host, this, key)));
+    return object;
+  }
+
+  private close(reason: ClientError): void {
+    if (this.hold.signal.aborted) return;
+    this.isServing = false;
+    this.abort(reason);
+    for (const object of this.objects.values()) object.cutOff(reason);
+    void this.passOn();
+  }
+
+  private async passOn(): Promise<void> {
+    const { coordinator, owner, stopTimeoutMs, ttlSeconds, view } = this.host;
+    const { shutdown, caller } = coordinator;
+    const ended = Promise.all(Array.from(this.objects.values(), (object) => object.ended));
+    if (this.objects.size === 0) await ended;
+    else if (this.isLost) await shutdown.mayPassOn(ended, ttlSeconds);
+    else if (!(await shutdown.workEndsWithin(owner, ended, stopTimeoutMs)) && !caller.lifetime.aborted) {
+      const remedy = "make the work stop when its signal is aborted, or raise stopTimeoutMs";
+      const error = new ClientError(
+        "timeout",
+        `${view.subject} still has work ${stopTimeoutMs} ms after its signal was aborted`,
+        { remedy },
+      );
+      this.host.report(error);
+      this.lose(error);
+      this.events.onGivenUp(this);
+      await shutdown.mayPassOn(ended, ttlSeconds);
+    }
+    this.isLost = true;
+    this.cancelTimer?.();
+    this.forgetLease();
+    this.events.onEnded(this);
+  }
+
+  private movedError(): ClientError {
+    return new ClientError("closed", `this process gives up a shard of ${this.host.view.subject}`);
+  }
+}

@@ -1,0 +1,243 @@
+/**
+ * One key at its holder: the calls that wait for it, and the objects that `open` returns for it, one after the other.
+ */
+
+import { onAbort } from "@quorate/etcd-client/abort";
+import { ClientError } from "@quorate/etcd-client/error";
+import { setWaitTimer, waitClock } from "@quorate/etcd-client/fake-timers";
+import { aborted, backoffMs, pause, timerMsMax } from "@quorate/foundation";
+import { messageOf } from "../../errors.ts";
+import { type Hold, isCausedByAbort } from "../../hold.ts";
+import { moved } from "../exchange.ts";
+import type { Host, ShardHold } from "./host.ts";
+import type { Invocation } from "./invocation.ts";
+import { type OpenObject, runMethod, runStream, turnIfDue } from "./run-method.ts";
+
+/** What a key needs of its shard. */
+export type ShardState = {
+  readonly hold: Hold;
+  /** False once only admitted calls may begin. */
+  readonly isServing: boolean;
+  readonly isExclusive: () => boolean;
+  /** Called when a key has stopped being busy. */
+  noteQuiet(): void;
+  /** Called when a key has no object, and will open none. */
+  forget(key: string): void;
+};
+
+/** The signal, the closures and the timer of an object, without the program's own data. */
+export const objectBytes = 3_000;
+/** As for a singleton's task. */
+const restartLimits = { firstMs: 500, maxMs: 30_000, jitter: 0.2 };
+
+/** Opens a key's object when it is needed, runs its calls one at a time, and disposes of it. */
+export class KeyObject {
+  readonly key: string;
+  readonly queue = new Set<Invocation>();
+  private readonly host: Host;
+  private readonly shard: ShardState;
+  /** Resolves when the last object has ended; null before the first. */
+  private living: Promise<void> | null = null;
+  private phase: "closed" | "opening" | "open" | "disposing" = "closed";
+  private object: OpenObject | null = null;
+  /** The loop over the queue, and the call that it runs. */
+  private serving: Promise<void> | null = null;
+  private running: Invocation | null = null;
+  private streams: Map<Invocation, Promise<void>> | null = null;
+  private usedMs = 0;
+
+  constructor(host: Host, shard: ShardState, key: string) {
+    this.host = host;
+    this.shard = shard;
+    this.key = key;
+  }
+
+  /** Whether a drain must let it finish before it aborts the signal. The `open` of a listed key may be its whole task. */
+  get isBusy(): boolean {
+    return this.serving !== null || (this.phase === "opening" && this.host.mode === "hash");
+  }
+
+  /** What has not ended, for an operator. */
+  get work(): string {
+    if (this.running !== null) return `the method ${this.running.request.method}`;
+    const [stream] = this.streams?.keys() ?? [];
+    if (stream !== undefined) return `the stream ${stream.request.method}`;
+    return this.phase === "opening" ? "open" : "its disposal";
+  }
+
+  /** Resolves when its work has ended, once the shard's signal is aborted. */
+  get ended(): Promise<void> {
+    return this.living ?? Promise.resolve();
+  }
+
+  /** Opens the object, or runs the calls, if the shard allows that. */
+  wake(): void {
+    const { object, host } = this;
+    if (object !== null) this.serving ??= host.inOwnContext(() => this.serve(object));
+    else if (this.isWanted) this.living ??= host.inOwnContext(() => this.live());
+  }
+
+  /** Refuses the calls that wait, and cuts off the streams. The signal of the running call is aborted. */
+  cutOff(reason: ClientError): void {
+    for (const call of this.queue) call.finish(moved);
+    for (const call of this.streams?.keys() ?? []) {
+      call.finish(moved);
+      call.cancellation.abort(reason);
+    }
+    this.running?.cancellation.abort(reason);
+  }
+
+  /** Tells the caller of the running method that it will get no result. */
+  abandon(reason: ClientError): void {
+    const { running } = this;
+    if (running?.request.isStream === true) running.finish(moved);
+    else running?.failAfterStart(reason);
+  }
+
+  private get next(): Invocation | undefined {
+    const [call] = this.queue;
+    return this.shard.isServing || call?.isAdmitted === true ? call : undefined;
+  }
+
+  private get isWanted(): boolean {
+    const { shard } = this;
+    return (
+      !shard.hold.signal.aborted && ((this.host.mode === "key" && shard.isServing) || this.next !== undefined)
+    );
+  }
+
+  private async live(): Promise<void> {
+    const { host, shard } = this;
+    const { clock, random, budget } = host.coordinator;
+    budget.add(objectBytes);
+    host.counts.objects++;
+    // The program's code must not run inside the caller's `call`.
+    await Promise.resolve();
+    for (let failures = 0; this.isWanted && shard.isExclusive();) {
+      const startMs = clock.now();
+      if ((await this.liveOnce()) || host.mode === "hash") continue;
+      failures = clock.now() - startMs > restartLimits.maxMs ? 1 : failures + 1;
+      await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), shard.hold.signal);
+    }
+    host.counts.objects--;
+    budget.add(-objectBytes);
+    this.living = null;
+    if (this.queue.size === 0) shard.forget(this.key);
+  }
+
+  /** Resolves to false if `open` has thrown. */
+  private async liveOnce(): Promise<boolean> {
+    const { host, shard, key } = this;
+    const { shutdown } = host.coordinator;
+    const life = new AbortController();
+    const { signal } = life;
+    const forget = onAbort(shard.hold.signal, () => life.abort(shard.hold.signal.reason));
+    const throwIfLost = (): void => {
+      shard.hold.throwIfLost();
+      signal.throwIfAborted();
+    };
+    const hold: ShardHold = { ...shard.hold, key, signal, throwIfLost };
+    this.phase = "opening";
+    try {
+      const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", host.owner, hold, () =>
+        host.open(hold),
+      );
+      await this.stayOpen({ host, hold, methods, isExclusive: shard.isExclusive }, life);
+      return true;
+    } catch (thrown) {
+      if (signal.aborted && isCausedByAbort(thrown, signal)) return true;
+      life.abort(new ClientError("closed", `${this.subject} has failed to open`, { cause: thrown }));
+      for (const call of this.queue) call.failWith("open", thrown, "refused");
+      host.report(new Error(`open has failed for ${this.subject}: ${messageOf(thrown)}`, { cause: thrown }));
+      return false;
+    } finally {
+      forget();
+      this.phase = "closed";
+      shard.noteQuiet();
+    }
+  }
+
+  /** Serves until the signal is aborted, waits for the object's work, and disposes of it. Never rejects. */
+  private async stayOpen(object: OpenObject, life: AbortController): Promise<void> {
+    const { host } = this;
+    const { shutdown } = host.coordinator;
+    [this.phase, this.object] = ["open", object];
+    const cancelIdle = host.mode === "hash" ? this.closeWhenIdle(life) : null;
+    this.wake();
+    await aborted(life.signal);
+    cancelIdle?.();
+    this.object = null;
+    await this.serving;
+    // A generator that ignores its signal waits for an item that nobody would get. It passes on like any hold whose work does not end.
+    const streams = Promise.all(this.streams?.values() ?? []);
+    if ((this.streams?.size ?? 0) > 0) await shutdown.mayPassOn(streams, host.ttlSeconds);
+    [this.phase, this.streams] = ["disposing", null];
+    try {
+      const methods = object.methods as Partial<AsyncDisposable & Disposable> | undefined;
+      const dispose = methods?.[Symbol.asyncDispose] ?? methods?.[Symbol.dispose];
+      if (dispose !== undefined)
+        await shutdown.work.call("job", host.owner, object.hold, () => dispose.call(methods));
+    } catch (thrown) {
+      host.report(
+        new Error(`the disposal of ${this.subject} has failed: ${messageOf(thrown)}`, { cause: thrown }),
+      );
+    }
+  }
+
+  private async serve(object: OpenObject): Promise<void> {
+    const { host, shard } = this;
+    // The caller stores the promise of this loop first.
+    await turnIfDue(host);
+    for (
+      let call = this.next;
+      call !== undefined && shard.isExclusive() && !object.hold.signal.aborted;
+      call = this.next
+    ) {
+      call.waitIn(null);
+      this.running = call;
+      const iterator = await runMethod(object, call);
+      this.running = null;
+      if (iterator !== null) this.addStream(object, call, iterator);
+      if (this.queue.size > 0) await turnIfDue(host);
+    }
+    this.usedMs = host.coordinator.clock.now();
+    this.serving = null;
+    shard.noteQuiet();
+  }
+
+  private addStream(object: OpenObject, call: Invocation, iterator: AsyncIterator<unknown>): void {
+    if (object.hold.signal.aborted) call.finish(moved);
+    const streams = (this.streams ??= new Map<Invocation, Promise<void>>());
+    const remove = (): void => {
+      streams.delete(call);
+      this.usedMs = this.host.coordinator.clock.now();
+    };
+    streams.set(call, runStream(object, call, iterator).then(remove));
+  }
+
+  /** Returns the function that cancels this. */
+  private closeWhenIdle(life: AbortController): () => void {
+    const { clock } = this.host.coordinator;
+    const { idleMs } = this.host;
+    let cancel = (): void => undefined;
+    const wait = (delayMs: number): void => {
+      const { usedMs } = this;
+      const check = (): void => {
+        const isUsed =
+          this.serving !== null ||
+          this.queue.size > 0 ||
+          [...(this.streams?.keys() ?? [])].some(({ isOver }) => !isOver);
+        if (isUsed) wait(idleMs);
+        else if (this.usedMs !== usedMs) wait(Math.max(0, this.usedMs + idleMs - clock.now()));
+        else life.abort(new ClientError("closed", `${this.subject} was idle`));
+      };
+      cancel = setWaitTimer(clock, check, Math.min(delayMs, timerMsMax), 0);
+    };
+    if (Number.isFinite(idleMs)) wait(idleMs);
+    return () => cancel();
+  }
+
+  private get subject(): string {
+    return `the key ${JSON.stringify(this.key)} of ${this.host.view.subject}`;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * What all of one client's uses of a name share: the view, the caller, and the holder if it has one.
+ */
+
+import { emitWarning } from "@quorate/etcd-client/warning";
+import type { Coordinator } from "../coordinator.ts";
+import { ShardCaller } from "./calls/shard-caller.ts";
+import { Switchboard } from "./calls/switchboard.ts";
+import type { ShardHolder } from "./holder/shard-holder.ts";
+import { ShardView } from "./shard-view.ts";
+
+/** One name in one client. It follows the store until its last user has left. */
+export class ShardGroup {
+  readonly name: string;
+  readonly view: ShardView;
+  readonly board: Switchboard;
+  readonly caller: ShardCaller;
+  /** For metrics; see `Host.counts`. */
+  readonly counts = { objects: 0, claims: 0 };
+  /** The latest is last. An earlier one is handing its shards over. */
+  readonly holders = new Set<ShardHolder>();
+  /** The coordinator keeps it only as long as somebody else does. */
+  private readonly groups: Map<string, ShardGroup>;
+  private readonly removeTask: () => void;
+  private users = 0;
+
+  /** A client's groups by name. */
+  static allOf(coordinator: Coordinator): Map<string, ShardGroup> {
+    return coordinator.share("shards", () => new Map<string, ShardGroup>());
+  }
+
+  /** Adds a user to the group of a name. Throws ClientError `invalid`, `closed`. */
+  static enter(coordinator: Coordinator, name: string): ShardGroup {
+    const groups = ShardGroup.allOf(coordinator);
+    coordinator.keyOf("shards", name);
+    const group = groups.get(name) ?? new ShardGroup(coordinator, name);
+    groups.set(name, group);
+    group.users++;
+    return group;
+  }
+
+  private constructor(coordinator: Coordinator, name: string) {
+    this.removeTask = coordinator.shutdown.add("rest", {
+      subject: `the calls of shards "${name}"`,
+      stop: () => this.caller.drain(),
+    });
+    this.name = name;
+    this.groups = ShardGroup.allOf(coordinator);
+    this.view = new ShardView(coordinator, name);
+    this.board = coordinator.share("switchboard", () => new Switchboard(coordinator));
+    this.caller = new ShardCaller(coordinator, this.view, this.board);
+    this.view.listeners.add((_, hasPlanInputChanged) => hasPlanInputChanged && this.closeUnusedLinks());
+  }
+
+  /** Stops the earlier holders, as a hot reload needs it. */
+  replaceHolders(): void {
+    if ([...this.holders].some(({ isStopping }) => !isStopping))
+      emitWarning(
+        `${this.view.subject} is already declared on this client; the later open replaces the earlier one`,
+        {
+          code: "QUORATE_DUPLICATE_SHARDS",
+        },
+      );
+    for (const holder of this.holders) void holder.stop();
+  }
+
+  /** The last user waits for the calls in flight. Never rejects. */
+  async leave(): Promise<void> {
+    if (--this.users > 0) return;
+    await this.caller.drain();
+    // A holder whose work has exceeded its time still needs the view.
+    void Promise.all(Array.from(this.holders, ({ ended }) => ended)).then(() => {
+      const { groups } = this;
+      if (this.users > 0 || groups.get(this.name) !== this) return;
+      groups.delete(this.name);
+      this.removeTask();
+      this.view.mirror.close();
+      this.closeUnusedLinks();
+    });
+  }
+
+  private closeUnusedLinks(): void {
+    const groups = [...this.groups.values()];
+    this.board.keepOnly(
+      new Set(groups.flatMap(({ view }) => Array.from(view.processes.values(), ({ address }) => address))),
+    );
+  }
+}

@@ -1,0 +1,233 @@
+/** The calls and streams of `cluster.shards`, between processes in virtual time. */
+
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { ClientError } from "@quorate/client";
+import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
+import { shardOf } from "../../packages/coordination/src/shards/shard-layout.ts";
+import { keysUpTo, setUpRooms } from "./shard-processes.ts";
+
+const failureOf = (call: Promise<unknown>): Promise<ClientError> =>
+  call.then(
+    () => assert.fail("it has succeeded"),
+    (error: ClientError) => error,
+  );
+const outcomeOf = async (call: Promise<unknown>): Promise<string> => {
+  const { code, outcome } = await failureOf(call);
+  return `${code} ${outcome}`;
+};
+
+simulatedTest("a call has the same values and errors in its holder and from another process", async (rig) => {
+  const { start, caller, events } = await setUpRooms(rig);
+  for (const { rooms } of [await start("a"), await caller()]) {
+    const value = { at: new Date(5), big: new Uint8Array(1_000_000), seats: new Map([[1n, "a"]]) };
+    const echoes = await Promise.all([1, 2, 3, 4].map(() => rooms.call("lobby", "echo", value)));
+    assert.deepEqual(echoes, [value, value, value, value]);
+    assert.notEqual(echoes[0], value);
+    const { code, outcome, message, cause } = await failureOf(rooms.call("lobby", "fail"));
+    assert.deepEqual(
+      [code, outcome, message],
+      ["call-failed", "unknown", 'the key "lobby" of shards "rooms": the method fail failed: too loud'],
+    );
+    assert.deepEqual([(cause as Error).name, { ...(cause as object) }], ["RangeError", { decibels: 120 }]);
+    assert.match((cause as Error).stack ?? "", /shard-processes\.ts/);
+    assert.equal(await outcomeOf(rooms.call("broken", "where")), "call-failed refused");
+    for (const name of ["missing", "constructor", "__proto__", "toString"])
+      assert.equal(await outcomeOf(rooms.call("lobby", name as "where")), "unimplemented refused");
+    assert.equal(await outcomeOf(rooms.call("lobby", "echo", () => 0)), "invalid refused");
+    assert.equal(await outcomeOf(rooms.call("lobby", "echo", "x".repeat(2 ** 20))), "too-large refused");
+    // @ts-expect-error -- a generator needs `stream`
+    assert.equal(await outcomeOf(rooms.call("lobby", "count")), "invalid unknown");
+    // @ts-expect-error -- a plain method needs `call`
+    assert.equal(await outcomeOf(rooms.stream("lobby", "where").next()), "invalid unknown");
+    // @ts-expect-error -- the input is a string
+    (await rooms.call("lobby", "say", 1)) satisfies number;
+  }
+  assert.deepEqual(events, ["a opens lobby"]);
+});
+
+simulatedTest(
+  "through a rolling deploy, every call runs once and in order, and a stream has no gap",
+  async (rig) => {
+    const { start, caller, logs, errors, wait } = await setUpRooms(rig);
+    const old = [await start("a"), await start("b")];
+    const { rooms } = await caller();
+    const keys = keysUpTo(8);
+    const heard = keys.map((key) => {
+      const texts: string[] = [];
+      const read = async () => {
+        for await (const text of rooms.stream(key, "from", () => texts.length)) texts.push(text);
+      };
+      read().catch(() => texts.push("ended"));
+      return texts;
+    });
+    let [isOver, count] = [false, 0];
+    const calls: Promise<number>[] = [];
+    const load = (async () => {
+      for (; !isOver; await wait(5))
+        for (const _ of [1, 2, 3])
+          calls.push(...keys.map((key) => rooms.call(key, "say", String(count))), ...(count++, []));
+    })();
+    for (const [at, process] of old.entries()) {
+      await start(`n${at}`);
+      await wait(200);
+      await process.close();
+    }
+    await wait(200);
+    isOver = true;
+    await load;
+    await Promise.all(calls);
+    const texts = Array.from({ length: count }, (_, at) => String(at));
+    await rig.until(() => heard.every(({ length }) => length >= count));
+    for (const [at, key] of keys.entries()) assert.deepEqual([logs.get(key), heard[at]], [texts, texts]);
+    assert.deepEqual(errors, []);
+  },
+);
+
+simulatedTest(
+  "after a kill, a call in flight is unknown and is not repeated, and later ones wait for the next holder",
+  async (rig) => {
+    const { start, caller, events } = await setUpRooms(rig);
+    const [a, { rooms }] = [await start("a"), await caller()];
+    await rooms.call("x", "say", "hello");
+    await start("b", { settleMs: 60_000 });
+    const key = await rig.until(() => keysUpTo(9).find((one) => rooms.holder(one)?.replica === "a"));
+    await rooms.call(key, "say", "first");
+    const [plain, resumed] = [rooms.stream(key, "from", 0), rooms.stream(key, "from", () => 1)];
+    await plain.next();
+    const [next, cut] = [resumed.next(), outcomeOf(plain.next())];
+    const running = outcomeOf(rooms.call(key, "untilAborted"));
+    await rig.until(() => events.includes(`${key} waits`));
+    a.links.destroy();
+    assert.deepEqual([await running, await cut], ["unavailable unknown", "lost unknown"]);
+    a.kill();
+    assert.equal(await outcomeOf(rooms.call(key, "say", "late", { timeoutMs: 1_000 })), "timeout refused");
+    assert.equal(await rooms.call(key, "say", "second"), 2);
+    assert.equal((await next).value, "second");
+    assert.equal(events.filter((event) => event === `${key} waits`).length, 1);
+  },
+);
+
+simulatedTest(
+  "a holder that has lost its hold returns no result, and a silent link ends within the TTL",
+  async (rig) => {
+    const { start, caller, wait } = await setUpRooms(rig);
+    const [a, { rooms, links }] = [await start("a"), await caller()];
+    await rooms.call("x", "where");
+    for (const socket of links.connections) socket.pause();
+    const startMs = rig.clock.now();
+    assert.equal(await outcomeOf(rooms.call("x", "where")), "unavailable unknown");
+    assert.ok(rig.clock.now() - startMs <= 10_000);
+    await rooms.call("x", "linger", 14_000);
+    await a.proxy.stop();
+    const [running, waiting] = [
+      outcomeOf(rooms.call("x", "linger", 12_000)),
+      rooms.call("x", "where", undefined, { timeoutMs: 30_000 }),
+    ];
+    await wait(100);
+    await start("b");
+    assert.deepEqual([await running, await waiting], ["lost unknown", "b"]);
+  },
+);
+
+simulatedTest(
+  "a drain serves a running method's call into its own shard, and aborts a method after five seconds",
+  async (rig) => {
+    const { start, caller, events, wait } = await setUpRooms(rig);
+    const [a, { rooms }] = [await start("a"), await caller()];
+    const sibling =
+      keysUpTo(20_000).find((key) => shardOf("hash", key) === shardOf("hash", "x")) ?? assert.fail();
+    await rooms.call("x", "where");
+    const [nested, stuck] = [
+      rooms.call("x", "relay", { afterMs: 900, key: sibling }),
+      rooms.call("y", "untilAborted"),
+    ];
+    await rig.until(() => events.includes("y waits"));
+    await start("b");
+    const startMs = rig.clock.now();
+    const closed = a.close();
+    assert.equal(await nested, "a");
+    await wait(100);
+    assert.equal(await rooms.call("x", "where"), "b");
+    assert.ok(rig.clock.now() - startMs < 2_000);
+    await Promise.all([stuck, closed]);
+    assert.equal(Math.round((rig.clock.now() - startMs) / 1_000), 5);
+    assert.ok(events.includes("y is aborted: closed"));
+    assert.ok(events.indexOf("a disposes of x") < events.indexOf("b opens x"));
+  },
+);
+
+simulatedTest(
+  "a canceled call aborts its method, one that waits is refused, and the 1,001st is rejected at once",
+  async (rig) => {
+    const { start, caller, events, logs } = await setUpRooms(rig);
+    const [a, remote] = [await start("a"), await caller()];
+    const controller = new AbortController();
+    const { signal } = controller;
+    const running = outcomeOf(remote.rooms.call("x", "untilAborted", undefined, { signal }));
+    await rig.until(() => events.includes("x waits"));
+    const waiting = keysUpTo(1_000).map((text) => outcomeOf(a.rooms.call("x", "say", text, { signal })));
+    assert.equal(await outcomeOf(a.rooms.call("x", "where")), "busy refused");
+    assert.equal(await outcomeOf(remote.rooms.call("x", "where")), "busy refused");
+    controller.abort();
+    assert.deepEqual(
+      [await running, new Set(await Promise.all(waiting))],
+      ["canceled unknown", new Set(["canceled refused"])],
+    );
+    assert.equal(await remote.rooms.call("x", "where"), "a");
+    assert.deepEqual([events.at(-1), logs.get("x")], ["x is aborted: canceled", []]);
+  },
+);
+
+simulatedTest(
+  "a generator stays 64 KiB ahead of its reader, keeps its object open, and ends with the reading",
+  async (rig) => {
+    const { start, caller, events, counted, wait } = await setUpRooms(rig);
+    await start("a", { idleMs: 5_000 });
+    const { rooms } = await caller();
+    let expected = 0;
+    for await (const item of rooms.stream("x", "count")) {
+      assert.equal(item, expected++);
+      if (item === 0) await wait(40_000);
+      assert.ok(counted.items - item <= 1_024);
+      if (item === 5_000) break;
+    }
+    await wait(4_000);
+    assert.deepEqual(events, ["a opens x", "x stops counting"]);
+    await wait(2_000);
+    await rooms.call("x", "where");
+    assert.deepEqual(events.slice(2), ["a disposes of x", "a opens x"]);
+  },
+);
+
+simulatedTest(
+  "a method gets no caller's context, may close its client, and a later declaration replaces its open",
+  async (rig) => {
+    const { caller } = await setUpRooms(rig);
+    const { client } = await caller();
+    const request = new AsyncLocalStorage<string>();
+    class Probe {
+      private readonly release: number;
+      constructor(release: number) {
+        this.release = release;
+      }
+      look = () => [this.release, request.getStore()];
+      async leave(): Promise<string> {
+        await client.close();
+        return "left";
+      }
+    }
+    const first = client.shards("probes", () => new Probe(1));
+    assert.deepEqual(await request.run("ada", () => first.call("x", "look")), [1, undefined]);
+    const second = client.shards("probes", () => new Probe(2));
+    await rig.until(async () => (await first.call("x", "look"))[0] === 2);
+    assert.equal(await second.call("x", "leave"), "left");
+    const typed = () =>
+      client.shards("typed", async () => ({
+        async *from(next: number, { signal }) {
+          if (!signal.aborted) yield next;
+        },
+      }));
+    assert.throws(typed, { code: "closed" });
+  },
+);
