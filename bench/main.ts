@@ -14,6 +14,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
       "the cost of continuous backup, and the time of a restore",
       "[--only cpu|memory|restore|requests] [--rounds N] [--quick] [--checkout DIR]",
     ],
+    channels: ["the cost of the tracing channels without a subscriber", ""],
     coordination: [
       "join(), singleton failover and locks",
       "[--only join,start,failover,locks,schedules,stored,cost,peers] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",

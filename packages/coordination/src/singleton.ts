@@ -17,6 +17,7 @@ import type { QueueKey } from "@quorate/etcd-client/queue-key";
 import { patienceMs } from "@quorate/etcd-client/running-work";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { aborted, backoffMs, pause } from "@quorate/foundation";
+import { beginTrace } from "@quorate/foundation/operation-trace";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
@@ -279,13 +280,22 @@ export class Singleton implements AsyncDisposable {
     this.position = position;
     queueKey.isScoped = true;
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
-    const finished = this.coordinator.shutdown.work.call("task", this, hold, call).catch((error: unknown) => {
+    const { work } = this.coordinator.shutdown;
+    const traced = beginTrace("run", { kind: "singleton", name: this.name }, () =>
+      work.call("task", this, hold, call),
+    );
+    const finished = traced.result.catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
       hasFailed = true;
+      traced.end({ error });
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));
       this.report(error);
     });
     this.taskEnded = finished;
+    void finished.then(() => {
+      const error = hold.signal.reason as ClientError | undefined;
+      traced.end(error?.code === "lost" ? { error } : null);
+    });
     await aborted(hold.signal);
     this.position = null;
     forget();

@@ -13,6 +13,7 @@ import {
   rule,
 } from "@quorate/etcd-client/arguments";
 import { ClientError } from "@quorate/etcd-client/error";
+import { type LockMessage, traceAcquire } from "@quorate/foundation/operation-trace";
 import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { nameLengthMax } from "../key-layout.ts";
@@ -75,6 +76,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   readonly names: readonly string[];
   private readonly isList: boolean;
   private readonly list: NameList;
+  private readonly message: LockMessage;
 
   /** Use `client.mutex`. */
   constructor(coordinator: Coordinator, names: string | readonly string[], options: MutexOptions) {
@@ -82,6 +84,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     this.names = Object.freeze(checkNames(this.isList ? (names as string[]) : [names as string]));
     checkOptions("mutex", options, optionNames);
     const ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
+    this.message = { kind: "mutex", names: this.names };
     this.list = {
       coordinator,
       subject: `mutex ${this.names.map((name) => `"${name}"`).join(", ")}`,
@@ -106,6 +109,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     return runScoped(
       this.list.coordinator.shutdown,
       this.list.subject,
+      this.message,
       (scope) => this.take(wait, scope),
       work,
     );
@@ -124,24 +128,17 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   acquire(options?: MutexAcquireOptions): Promise<Held>;
   async acquire(options: Partial<OwnerOptions> & MutexAcquireOptions = {}): Promise<Held | OwnedLock<Held>> {
     checkOptions("acquire", options, acquireNames);
-    return this.acquireChecked(options);
+    return traceAcquire(this.message, () => this.acquireChecked(options));
   }
 
   /** Like `acquire` for an owner, but does not wait, and resolves to null if somebody else has the lock. */
   tryAcquire(options: OwnerOptions & Pick<MutexAcquireOptions, "signal">): Promise<OwnedLock<Held> | null>;
   /** Like `acquire`, but does not wait, and resolves to null if the lock is taken. */
   tryAcquire(options?: Pick<MutexAcquireOptions, "signal">): Promise<Held | null>;
-  async tryAcquire(
+  tryAcquire(
     options: Partial<OwnerOptions> & MutexAcquireOptions = {},
   ): Promise<Held | OwnedLock<Held> | null> {
-    if (options?.waitMs !== undefined) throw invalid("tryAcquire does not wait", "pass waitMs to acquire");
-    checkOptions<OwnerOptions>("tryAcquire", options, tryNames);
-    try {
-      return await this.acquireChecked({ ...options, waitMs: 0 });
-    } catch (error) {
-      if (isTaken(error)) return null;
-      throw error;
-    }
+    return traceAcquire(this.message, () => this.tryOnce(options));
   }
 
   /**
@@ -177,6 +174,19 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
       return (await readHolders(this.list)).keys.some((key) => key !== null);
     } catch (error) {
       throw explain(error, this.list.subject);
+    }
+  }
+
+  private async tryOnce(
+    options: Partial<OwnerOptions> & MutexAcquireOptions,
+  ): Promise<Held | OwnedLock<Held> | null> {
+    if (options?.waitMs !== undefined) throw invalid("tryAcquire does not wait", "pass waitMs to acquire");
+    checkOptions<OwnerOptions>("tryAcquire", options, tryNames);
+    try {
+      return await this.acquireChecked({ ...options, waitMs: 0 });
+    } catch (error) {
+      if (isTaken(error)) return null;
+      throw error;
     }
   }
 

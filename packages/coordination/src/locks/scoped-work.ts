@@ -4,6 +4,7 @@
 
 import { type ClientError, lossWithCause, toClientError } from "@quorate/etcd-client/error";
 import type { WorkHold } from "@quorate/etcd-client/running-work";
+import { type LockMessage, trace } from "@quorate/foundation/operation-trace";
 import type { Shutdown } from "../shutdown.ts";
 
 /** Marks a permit that is released when its work ends. A closing client leaves that to the work. */
@@ -47,12 +48,14 @@ export async function delayClose<Result>(
 export function runScoped<Held extends Releasable, Result>(
   shutdown: Shutdown,
   subject: string,
+  message: LockMessage,
   take: (scope: Scope) => Promise<Taken<Held>>,
   work: (permit: Held) => Result | Promise<Result>,
 ): Promise<Result> {
-  return delayClose(shutdown, subject, async (call) =>
-    runAndRelease(await take("scoped"), (permit) => call(permit, () => work(permit))),
-  );
+  return delayClose(shutdown, subject, async (call) => {
+    const taken = await trace("wait", message, () => take("scoped"));
+    return trace("hold", message, () => runAndRelease(taken, (permit) => call(permit, () => work(permit))));
+  });
 }
 
 async function runAndRelease<Held extends Releasable, Result>(

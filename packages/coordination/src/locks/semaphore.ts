@@ -4,6 +4,7 @@
 
 import { checkFunction, checkInteger, checkOptions, type Rules } from "@quorate/etcd-client/arguments";
 import { range } from "@quorate/etcd-client/kv";
+import { type LockMessage, traceAcquire } from "@quorate/foundation/operation-trace";
 import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { readRequests, type SemaphoreRequest } from "../key-layout.ts";
@@ -37,6 +38,7 @@ export class Semaphore {
   readonly limit: number;
   private readonly coordinator: Coordinator;
   private readonly permits: PermitSource;
+  private readonly message: LockMessage;
 
   /** Use `client.semaphore`. */
   constructor(coordinator: Coordinator, name: string, options: SemaphoreOptions) {
@@ -47,14 +49,15 @@ export class Semaphore {
     this.name = name;
     this.limit = limit;
     this.coordinator = coordinator;
+    this.message = { kind: "semaphore", names: [name] };
   }
 
   /**
    * Waits for permits, which you must release. Closing the client aborts their signal, and waits up to one TTL for the release. Permits are not reentrant.
    * @throws {ClientError} `busy` after `waitMs`, or `no-quorum`, `canceled`, `closed` or `invalid`.
    */
-  async acquire(options: AcquireOptions = {}): Promise<Permit> {
-    return (await this.permits.take(options, null)).permit;
+  acquire(options: AcquireOptions = {}): Promise<Permit> {
+    return traceAcquire(this.message, async () => (await this.permits.take(options, null)).permit);
   }
 
   /**
@@ -70,6 +73,7 @@ export class Semaphore {
     return runScoped(
       this.coordinator.shutdown,
       this.permits.subject,
+      this.message,
       (scope) => this.permits.take(options, scope),
       work,
     );

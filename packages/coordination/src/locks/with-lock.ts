@@ -5,12 +5,13 @@
 import { Cancellation } from "@quorate/etcd-client/abort";
 import { checkFunction } from "@quorate/etcd-client/arguments";
 import { type ClientError, closedError, lossWithCause, toClientError } from "@quorate/etcd-client/error";
-import { type Lock, type LockOptions, toLock } from "@quorate/etcd-client/lock";
+import { type Lock, type LockOptions, lockMessage, toLock } from "@quorate/etcd-client/lock";
 import type { HeldPosition, QueuePosition } from "@quorate/etcd-client/position";
 import { acquireFirstPosition, type QueueDeps } from "@quorate/etcd-client/queue";
 import { goneError } from "@quorate/etcd-client/queue-key";
-import { type Bytes, toBytes } from "@quorate/etcd-client/selection";
+import type { Bytes } from "@quorate/etcd-client/selection";
 import { onGuardedDeletion } from "@quorate/etcd-client/txn";
+import { trace } from "@quorate/foundation/operation-trace";
 import type { Shutdown } from "../shutdown.ts";
 import { delayClose } from "./scoped-work.ts";
 
@@ -26,15 +27,18 @@ export async function withLock<T>(
   options: LockOptions,
 ): Promise<T> {
   checkFunction("the work of withLock", work);
-  const subject = `the lock "${new TextDecoder().decode(toBytes(name, "the name of a lock or an election"))}"`;
+  const message = lockMessage(name);
+  const subject = `the lock "${message.names[0]}"`;
   return delayClose(shutdown, subject, async (call) => {
     const closing = new Cancellation();
     const remove = shutdown.add("permits", { subject, stop: async () => closing.abort(closedError()) });
     try {
-      const acquired = await acquireFirstPosition(deps, name, null, options);
+      const acquired = await trace("wait", message, () => acquireFirstPosition(deps, name, null, options));
       closing.listener = () => acquired.interrupt(closedError());
       if (closing.reason !== null) closing.listener(closing.reason);
-      return await runAndRelease(deps, acquired, (held) => call(held, () => work(held)));
+      return await trace("hold", message, () =>
+        runAndRelease(deps, acquired, (held) => call(held, () => work(held))),
+      );
     } finally {
       remove();
     }

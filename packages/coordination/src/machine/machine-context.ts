@@ -39,6 +39,7 @@ export class MachineContext {
   readonly coordinator: Coordinator;
   readonly keys: MachineKeys;
   readonly code: MachineCode;
+  readonly name: string;
   readonly subject: string;
   /** Ends with a slash. */
   readonly prefix: string;
@@ -66,6 +67,7 @@ export class MachineContext {
     this.serving = this.stopping.signal;
     this.keys = new MachineKeys(coordinator, name, this.prefix, this.serving);
     this.code = new MachineCode(definition);
+    this.name = name;
     this.subject = this.keys.subject;
     this.onError = options.onError;
     this.idRetentionMs = options.idRetentionMs ?? idRetentionMsDefault;

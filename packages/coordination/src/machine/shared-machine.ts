@@ -9,6 +9,7 @@ import { withinText } from "@quorate/etcd-client/call-failure";
 import { ClientError, problemOf, toClientError } from "@quorate/etcd-client/error";
 import { within } from "@quorate/etcd-client/within";
 import { isInCommand } from "@quorate/foundation/command-scope";
+import { trace } from "@quorate/foundation/operation-trace";
 import {
   encodeCommand,
   findIdProblem,
@@ -253,7 +254,11 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
           remedy: "propose after it has returned",
         },
       );
-    return this.send(name, input, options) as Promise<CommandResult<Commands[Name]>>;
+    const isKnown = Object.hasOwn(this.context.code.newest.commands, name);
+    const message = { machine: this.name, name: isKnown ? name : undefined };
+    return trace("command", message, () => this.send(name, input, options)) as Promise<
+      CommandResult<Commands[Name]>
+    >;
   }
 
   /**

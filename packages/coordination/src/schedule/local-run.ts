@@ -6,6 +6,7 @@ import { onAbort } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { Lease } from "@quorate/etcd-client/lease";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
+import { beginTrace, type EndTrace } from "@quorate/foundation/operation-trace";
 import type { Coordinator } from "../coordinator.ts";
 import { messageOf, messageWithCauses } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
@@ -31,6 +32,9 @@ export type Job = (context: JobContext) => unknown;
 /** What the runs of one schedule have in common. */
 export type RunDeps = {
   readonly coordinator: Coordinator;
+  readonly name: string;
+  /** The handler of a stored schedule. */
+  readonly handler: string | undefined;
   readonly subject: string;
   readonly settings: ScheduleSettings;
   readonly owner: WorkOwner;
@@ -63,6 +67,7 @@ export class LocalRun {
   private readonly owned: OwnedHold;
   private timeout: ClientError | null = null;
   private readonly resolve: (outcome: RunOutcome) => void;
+  private readonly endTrace: EndTrace;
 
   /** Calls the job. */
   constructor(deps: RunDeps, run: ActiveRun, { key, fencingToken, lease, job, rules }: Claim) {
@@ -74,7 +79,15 @@ export class LocalRun {
     // A job that ignores a lost hold still keeps this replica from claiming, so the timer outlasts that.
     const cancelTimer = this.watchDuration(rules);
     void this.finished.then(onAbort(deps.closed, cancelTimer)).then(cancelTimer);
-    void this.call(job);
+    const { name, handler } = deps;
+    const message = {
+      kind: "schedule",
+      name,
+      handler,
+      slot: new Date(run.slot),
+      attempt: run.attempt,
+    } as const;
+    this.endTrace = beginTrace("run", message, () => void this.call(job)).end;
   }
 
   /** Aborts the job's signal. */
@@ -103,7 +116,7 @@ export class LocalRun {
     } catch (error) {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return this.finish("lost", "");
       deps.report(error);
-      this.finish("failed", messageWithCauses(error));
+      this.finish("failed", messageWithCauses(error), { error });
     }
   }
 
@@ -118,7 +131,11 @@ export class LocalRun {
     }
   }
 
-  private finish(status: RunStatus, detail: string, { result }: { readonly result?: unknown } = {}): void {
+  private finish(
+    status: RunStatus,
+    detail: string,
+    { result, error }: { readonly result?: unknown; readonly error?: unknown } = {},
+  ): void {
     if (this.outcome !== null) return;
     const { coordinator, subject, report } = this.deps;
     const { signal } = this.owned.hold;
@@ -134,6 +151,7 @@ export class LocalRun {
       ...(result !== undefined && reason === null && { result }),
     };
     if (reason !== null && !isLate && reason.code !== "canceled") report(reason);
+    this.endTrace(this.outcome.status === "succeeded" ? null : { error: reason ?? error });
     this.abort(new ClientError("closed", `this run of ${subject} has ended`));
     this.resolve(this.outcome);
   }

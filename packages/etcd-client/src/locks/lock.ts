@@ -2,7 +2,8 @@
  * Distributed locks.
  */
 
-import type { Bytes } from "../keys/selection.ts";
+import { type LockMessage, trace, traceHold } from "@quorate/foundation/operation-trace";
+import { type Bytes, toBytes } from "../keys/selection.ts";
 import type { HeldPosition, QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
 
@@ -24,7 +25,22 @@ export type Lock = QueuePosition & {
 
 /** Acquires a lock. Throws ClientError. */
 export async function lock(deps: QueueDeps, name: Bytes, options: LockOptions): Promise<Lock> {
-  return toLock(await acquireFirstPosition(deps, name, null, options));
+  const message = lockMessage(name);
+  const acquired = await trace("wait", message, () => acquireFirstPosition(deps, name, null, options));
+  const { position, queueKey } = acquired;
+  // A release aborts the signal with the same code.
+  const isLost = (): boolean => queueKey.lostWith !== null || queueKey.isOutdated;
+  traceHold(message, position.signal, ({ code }) => code === "lease-lost" && isLost());
+  return toLock(acquired);
+}
+
+/** Describes a lock for traces. Throws ClientError `invalid`. */
+export function lockMessage(name: Bytes): LockMessage {
+  const text =
+    typeof name === "string"
+      ? name
+      : new TextDecoder().decode(toBytes(name, "the name of a lock or an election"));
+  return { kind: "lock", names: [text] };
 }
 
 /** Adds `release` to a position. */

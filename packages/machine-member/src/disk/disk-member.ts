@@ -5,6 +5,7 @@
 import { pause, toError } from "@quorate/foundation";
 import { rejectionInsideCommand } from "@quorate/foundation/command-scope";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
+import { trace } from "@quorate/foundation/operation-trace";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import { outcomeLifetimeMs } from "@quorate/machine";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "@quorate/member";
@@ -81,7 +82,7 @@ export class DiskMember<State, Command, Result> {
    * data; and the errors of `Member.propose`. Unless the error is `definite`, retry only with an `id`.
    */
   propose(command: Command, options: CallOptions & { readonly id?: string } = {}): Promise<Result> {
-    return rejectionInsideCommand() ?? this.send(command, options);
+    return rejectionInsideCommand() ?? trace("command", {}, () => this.send(command, options));
   }
 
   private async send(command: Command, options: CallOptions & { readonly id?: string }): Promise<Result> {

@@ -4,6 +4,7 @@
 
 import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import { trace } from "@quorate/foundation/operation-trace";
 import {
   decodeEntry,
   findIdProblem,
@@ -108,7 +109,7 @@ export class MachineMember<State, Commands> {
     name: Name,
     ...[input, options = {}]: ProposeArguments<Commands[Name]>
   ): Promise<CommandResult<Commands[Name]>> {
-    return this.typed.calls.run(() =>
+    return this.call(name, () =>
       this.send(name, input, options, (entry, left) => this.typed.proposeFor(undefined, entry, left)),
     );
   }
@@ -135,7 +136,7 @@ export class MachineMember<State, Commands> {
     const session = await this.typed.openSession(options);
     return {
       propose: (name, ...[input, callOptions = {}]) =>
-        this.typed.calls.run(() =>
+        this.call(name, () =>
           this.send(name, input, callOptions, (entry, left) => session.enqueue(entry, left)),
         ),
       close: () => session.close(),
@@ -180,6 +181,13 @@ export class MachineMember<State, Commands> {
   /** Calls {@link stop}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  private call<Result>(name: string, send: () => Promise<Result>): Promise<Result> {
+    return this.typed.calls.run(() => {
+      const isKnown = Object.hasOwn(this.runner.machine.commands, name);
+      return trace("command", { name: isKnown ? name : undefined }, send);
+    });
   }
 
   private async readMigrated<Value>(query: (state: State) => Value, options: ReadOptions): Promise<Value> {

@@ -8,6 +8,7 @@ import { ClientError } from "@quorate/etcd-client/error";
 import { setWaitTimer } from "@quorate/etcd-client/fake-timers";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { aborted, pause } from "@quorate/foundation";
+import { beginTrace } from "@quorate/foundation/operation-trace";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { type Claim, claimMs, idOf, messageOf, readValue, type Task, type TaskStep } from "@quorate/machine";
 import { machineTimeMs, type TaskDeps, untilDue } from "./due-wait.ts";
@@ -102,9 +103,11 @@ export class EffectDelivery {
       call.abort(new ClientError("timeout", `its handler has not ended within ${claimMs / 1_000} s`));
     const cancel = setWaitTimer(deps.context.coordinator.clock, timeOut, leftMs, 0);
     this.calls.add(call);
-    const called = this.call(task, signal);
+    const run = { kind: "effect", name: this.name, machine: deps.context.name } as const;
+    const { result: called, end } = beginTrace("run", run, () => this.call(task, signal));
     // A handler that ignores its signal must not keep others from running.
     const failure = await Promise.race([called, this.untilGivenUp(signal)]);
+    end(failure && { error: failure.cause });
     cancel();
     this.calls.delete(call);
     deps.context.notify();
