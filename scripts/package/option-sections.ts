@@ -31,7 +31,15 @@ export const sectionSources = [
 ];
 
 /** Options whose value is an object that the caller gets elsewhere, or whose fields have a page of their own. */
-export const opaqueOptions: ReadonlySet<string> = new Set(["clock", "lease", "log", "schema", "server"]);
+export const opaqueOptions: ReadonlySet<string> = new Set([
+  "clock",
+  "effects",
+  "keys",
+  "lease",
+  "log",
+  "schema",
+  "server",
+]);
 
 const options = (type: string, call: string): Table => ({
   kind: "options",
@@ -142,6 +150,18 @@ export const sections: readonly Section[] = [
       result("SharedMachine"),
       options("MachineProposeOptions", "propose"),
       options("MachineReadOptions", "read"),
+    ],
+  },
+  {
+    heading: "shards",
+    calls: ["Client.shards"],
+    guide: "guide-shards.md",
+    tables: [
+      options("ShardsOptions", "shards"),
+      members("ShardHold", "What `open` receives"),
+      result("Shards"),
+      options("ShardCallOptions", "call` and `stream"),
+      members("ShardHolderInfo", "The result of `holder`"),
     ],
   },
   {

@@ -9,7 +9,10 @@ import type { ShardMode } from "../shard-layout.ts";
 import type { ShardView } from "../shard-view.ts";
 
 /** The hold of one key's object. Its signal is also aborted when the object is closed for being idle. */
-export type ShardHold = Hold & { readonly key: string };
+export type ShardHold = Hold & {
+  /** The key that is opened. */
+  readonly key: string;
+};
 
 /** The dependencies that the parts of a holder get instead of their owner. */
 export type Host = {
