@@ -372,16 +372,13 @@ export class Client implements AsyncDisposable {
    * process warning. Without `open`, this process only calls.
    * @throws {ClientError} `invalid` or `closed`.
    */
-  shards<Methods extends ShardMethods | void>(
+  shards<Methods extends ShardMethods | void = Record<string, (input?: unknown) => unknown>>(
     name: string,
-    open: (hold: ShardHold) => Methods | Promise<Methods>,
+    open?: (hold: ShardHold) => Methods | Promise<Methods>,
     options?: ShardsOptions,
-  ): Shards<Methods>;
-  shards<Methods = Record<string, (input?: unknown) => unknown>>(name: string): Shards<Methods>;
-  shards(
-    name: string,
-    ...declaration: [open?: (hold: ShardHold) => unknown, options?: ShardsOptions]
-  ): Shards<unknown> {
+  ): Shards<Methods> {
+    // An `open` that is undefined by mistake must not make a process that only calls.
+    const declaration = arguments.length > 1 ? ([open, options] as const) : ([] as const);
     return new Shards(this.coordinator, name, declaration);
   }
 

@@ -130,7 +130,7 @@ export class Shards<Methods> implements AsyncDisposable {
   constructor(
     coordinator: Coordinator,
     name: string,
-    declaration: readonly [open?: Host["open"], options?: ShardsOptions],
+    declaration: readonly [open?: Host["open"] | undefined, options?: ShardsOptions | undefined],
   ) {
     const [open, options = {}] = declaration;
     if (declaration.length > 0) checkFunction("the open of shards", open);
@@ -199,9 +199,8 @@ export class Shards<Methods> implements AsyncDisposable {
   call<Name extends Names<Methods, false>>(
     key: string,
     method: Name,
-    ...rest: Arguments<Input<Methods[Name]>>
-  ): Promise<Output<Methods[Name]>>;
-  call(key: string, method: string, input?: unknown, options = noOptions): Promise<unknown> {
+    ...[input, options = noOptions]: Arguments<Input<Methods[Name]>>
+  ): Promise<Output<Methods[Name]>> {
     return new Promise((resolve, reject) => {
       this.check("call", key, method, options);
       const request = {
@@ -213,7 +212,7 @@ export class Shards<Methods> implements AsyncDisposable {
       };
       this.group.caller.start(request, (reply) => {
         if (reply instanceof ClientError) reject(reply);
-        else resolve(reply.kind === "result" ? decodeValue(reply.value) : undefined);
+        else if (reply.kind === "result") resolve(decodeValue(reply.value) as Output<Methods[Name]>);
       });
     });
   }
@@ -227,20 +226,17 @@ export class Shards<Methods> implements AsyncDisposable {
   stream<Name extends Names<Methods, true>>(
     key: string,
     method: Name,
-    ...rest: Arguments<Input<Methods[Name]>, Input<Methods[Name]> | (() => Input<Methods[Name]>)>
-  ): AsyncGenerator<Item<Methods[Name]>, void, undefined>;
-  stream(
-    key: string,
-    method: string,
-    input?: unknown,
-    options = noOptions,
-  ): AsyncGenerator<unknown, void, undefined> {
+    ...[input, options = noOptions]: Arguments<
+      Input<Methods[Name]>,
+      Input<Methods[Name]> | (() => Input<Methods[Name]>)
+    >
+  ): AsyncGenerator<Item<Methods[Name]>, void, undefined> {
     this.check("stream", key, method, options);
     const given =
       typeof input === "function" ? (input as () => unknown) : encodeValue(`the input of ${method}`, input);
     return this.coordinator.shutdown.waits.stream(options.signal, (signal) =>
       readStream(this.group.caller, { key, method, options: { ...options, signal } }, given),
-    );
+    ) as AsyncGenerator<Item<Methods[Name]>, void, undefined>;
   }
 
   /**
