@@ -15,7 +15,13 @@ import { Schedule } from "@quorate/coordination/schedule";
 import type { ScheduleOptions } from "@quorate/coordination/schedule-options";
 import { Schedules } from "@quorate/coordination/schedules";
 import { Semaphore, type SemaphoreOptions } from "@quorate/coordination/semaphore";
-import { type ShardHold, type ShardMethods, Shards, type ShardsOptions } from "@quorate/coordination/shards";
+import {
+  type ShardHold,
+  type ShardMethods,
+  Shards,
+  type ShardsOptions,
+  type UntypedMethods,
+} from "@quorate/coordination/shards";
 import { SharedMachine, type SharedMachineOptions } from "@quorate/coordination/shared-machine";
 import { SharedMap, type SharedMapOptions } from "@quorate/coordination/shared-map";
 import { Singleton, type SingletonOptions, type SingletonTask } from "@quorate/coordination/singleton";
@@ -372,7 +378,7 @@ export class Client implements AsyncDisposable {
    * process warning. Without `open`, this process only calls.
    * @throws {ClientError} `invalid` or `closed`.
    */
-  shards<Methods extends ShardMethods | void = Record<string, (input?: unknown) => unknown>>(
+  shards<Methods extends ShardMethods | void = UntypedMethods>(
     name: string,
     open?: (hold: ShardHold) => Methods | Promise<Methods>,
     options?: ShardsOptions,

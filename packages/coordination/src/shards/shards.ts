@@ -19,12 +19,16 @@ import { keyLengthMax } from "./shard-layout.ts";
 
 export type { ShardCallOptions, ShardHold };
 
+type MethodContext = { readonly signal: AbortSignal };
+
 /**
  * What `open` returns: a plain object or an instance of a class. A method takes one input, and a context whose signal is aborted when its
  * caller cancels or its object must stop. An async generator is a stream. `Symbol.asyncDispose` or `Symbol.dispose` is called at the end.
  */
-export type ShardMethods =
-  Record<string, (input: never, context: { readonly signal: AbortSignal }) => unknown> | object;
+export type ShardMethods = Record<string, (input: never, context: MethodContext) => unknown> | object;
+
+/** The methods for a process that only calls, unless it names their type. */
+export type UntypedMethods = Record<string, (input: unknown, context: MethodContext) => unknown>;
 
 /** Options of `shards`. */
 export type ShardsOptions = {
