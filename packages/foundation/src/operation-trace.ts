@@ -100,7 +100,8 @@ export function traceHold(
 ): void {
   if (!isTraced("hold")) return;
   const { end } = beginTrace("hold", message, ignore);
-  const onAbort = (): void => end(isLoss(signal.reason) ? { error: signal.reason } : null);
+  const onAbort = (): void =>
+    end(isLoss(signal.reason as { code: string }) ? { error: signal.reason } : null);
   if (signal.aborted) onAbort();
   else signal.addEventListener("abort", onAbort, { once: true });
 }
@@ -114,7 +115,7 @@ export function beginTrace<Type extends keyof Messages, Result>(
   if (!isTraced(type)) return { result: start(), end: ignore };
   const channel = channels[type];
   // Subscribers add their own properties.
-  const message: { error?: unknown } = { ...(fields as object) };
+  const message: Messages[Type] & { error?: unknown } = { ...fields };
   let span: Span | undefined;
   const inStores = (call: () => void): void =>
     channel?.start.runStores(message, () => {
@@ -147,7 +148,7 @@ function findProvider(): Provider | undefined {
 }
 
 function isTraced(type: keyof Messages): boolean {
-  return channels[type]?.hasSubscribers === true || findProvider() !== undefined;
+  return channels[type]?.hasSubscribers || findProvider() !== undefined;
 }
 
 async function follow<Type extends keyof Messages, Result>(
@@ -190,7 +191,7 @@ function contextOf(values: ReadonlyMap<symbol, unknown>): Context {
 
 /** Records the error's code or class. Its message could contain the application's data. */
 function setError(span: Span, error: unknown): void {
-  const { code, name }: { code?: unknown; name?: unknown } = Object(error);
+  const { code, name } = Object(error) as { code?: unknown; name?: unknown };
   const type = [code, name].find((each) => typeof each === "string") ?? "_OTHER";
   span.setStatus({ code: errorStatusCode, message: type });
   span.setAttribute("error.type", type);
