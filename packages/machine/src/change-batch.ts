@@ -38,7 +38,7 @@ export const changesBytesMax = 64 * 1024 * 1024;
 const changeHeapBytes = 500;
 
 export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex" | "idLifetimeMs"> & {
-  /** Begins the IDs of effects. It must differ between proposers. */
+  /** Begins the IDs of effects. It must differ between batches. */
   readonly idPrefix: string;
   /** The version whose commands run. */
   readonly code: MachineVersion;

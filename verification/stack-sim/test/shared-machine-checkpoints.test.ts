@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defineMachine } from "@quorate/client";
 import { stateBytesMax } from "@quorate/coordination/machine-layout";
 import { allFolders, copyFolders, writeFolders } from "../src/operators/damage/rollback.ts";
 import { withClients } from "./scripted-clients.ts";
@@ -110,6 +111,31 @@ for (const catchesUp of [false, true])
       assert.deepEqual(seen, [null]);
       assert.equal(await a.propose("add", 10, { id: "lost" }), catchesUp ? 1011 : 11);
     }));
+
+test("shared machine: an effect gets a new ID after a restore that repeats indexes", () =>
+  withClients(async ({ start, until, servers: [server = assert.fail()] }) => {
+    const ids: string[] = [];
+    const mailer = defineMachine({
+      initial: {},
+      commands: { send: (_, __: undefined, { emit }) => emit("mail") },
+    });
+    const a = await start("a").client.machine("tally", mailer, {
+      effects: { mail: (_, { id }) => ids.push(id) },
+    });
+    const sendMany = () =>
+      Promise.all(Array.from({ length: 30 }, () => a.propose("send", undefined, { timeoutMs: 60_000 })));
+    await server.stop("gracefully");
+    const backup = await copyFolders(server, allFolders);
+    server.start();
+    await sendMany();
+    await until(() => ids.length === 30);
+    await server.stop("gracefully");
+    await server.runTool((host) => writeFolders(host, server, backup));
+    server.start();
+    await sendMany();
+    await until(() => ids.length === 60);
+    assert.equal(new Set(ids).size, 60);
+  }));
 
 test("shared machine: a checkpoint of entries that a restore has undone is not stored", () =>
   withClients(async ({ start, sleep, until, servers: [server = assert.fail()] }) => {

@@ -224,7 +224,8 @@ export class ChangeReplica implements LocalState {
       nowMs: Math.max(log.nowMs, stampMs),
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
       idLifetimeMs: lifetimeOf(context.idRetentionMs),
-      idPrefix: context.keys.id,
+      // A restore can repeat an index, but not the serial number of an attempt.
+      idPrefix: `${context.keys.id}.${serial}`,
       isFull: this.head.checkpoint.stateBytes > stateBytesMax,
       ...context.memory,
       isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),

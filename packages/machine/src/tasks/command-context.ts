@@ -39,7 +39,7 @@ export type TaskScope = Pick<SharedCommandContext, "index" | "nowMs"> & {
   readonly transaction: Transaction;
   /** The commands that a timer may name. */
   readonly commands: object;
-  /** No other replica's IDs begin with it. */
+  /** No other batch's IDs begin with it. */
   readonly idPrefix: string;
   /** Gets the timers that the command sets or clears and the effects that it emits, by key. */
   readonly changes: Map<string, Task | null>;
