@@ -126,3 +126,15 @@ test("a migration that is not deterministic violates D1", async () => {
   });
   assert.match(JSON.stringify(verdict), /D1.*Math\.random/);
 });
+
+test("a machine that sets a timer fails with a message that names --host cluster", async () => {
+  const machine = defineMachine({
+    initial: {},
+    commands: { wait: (_, __: undefined, { setTimer }) => setTimer("a", { afterMs: 1, command: "wait" }) },
+  });
+  const workload = defineMachineWorkload(machine, () => ({ propose: "wait" }));
+  const experiment = makeExperiment({ machine: readMachineModule({ machine, workload }, "timers.ts") });
+  const plan = experiment.plan(1, { flavour: null, members: 1, hasFaults: false });
+  const { verdict } = await runPlan(plan, experiment.run);
+  assert.match(JSON.stringify(verdict), /D4.*setTimer works only in cluster\.machine; add --host cluster/);
+});

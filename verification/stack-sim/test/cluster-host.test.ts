@@ -108,6 +108,65 @@ test("an input that cannot be replicated is a violation", async () => {
   assert.match(describeVerdict(verdict), /violation of D10 .*cannot be replicated/s);
 });
 
+const shop = defineMachine({
+  initial: { open: new Set<string>(), expired: [] as string[], beats: 0 },
+  commands: {
+    place({ open }, id: string, { setTimer }) {
+      open.add(id);
+      setTimer(id, { afterMs: 900_000, command: "expire", input: id });
+      setTimer("broken", { afterMs: 100, command: "fail" });
+      if (open.size === 1) setTimer("beat", { afterMs: 0, command: "beat" });
+    },
+    pay({ open }, _: undefined, { clearTimer, emit }) {
+      const [id = ""] = open;
+      emit("receipt", { id });
+      clearTimer(id);
+      if (!open.delete(id)) throw new Error("nothing is open");
+    },
+    expire({ open, expired }, id: string, { emit }) {
+      expired.push(open.delete(id) ? id : "a paid order");
+      emit("reminder", id);
+    },
+    beat(state, _: undefined, { setTimer }) {
+      state.beats++;
+      setTimer("beat", { afterMs: 300, command: "beat" });
+    },
+    fail: () => assert.fail("broken"),
+  },
+});
+
+function shopWorkload(read: (state: { open: Set<string>; expired: string[]; beats: number }) => unknown) {
+  return defineMachineWorkload(shop, ({ random, unique }) =>
+    random.pick([
+      { read },
+      { propose: "pay" },
+      { propose: "place", input: unique },
+      { propose: "place", input: unique },
+    ] as const),
+  );
+}
+
+test("timers fire with the user's inputs, also those that outlast the run, and effects are delivered", async () => {
+  let last = { open: new Set([""]), expired: [""], beats: 0 };
+  const workload = shopWorkload(({ open, expired, beats }) => {
+    last = { open: new Set(open), expired: [...expired], beats };
+  });
+  const { verdict, coverage } = await run(shop.upgrade({ commands: shop.commands }), workload, {});
+  assert.deepEqual(verdict, { kind: "pass" });
+  for (const mark of ["crash", "timer fired", "effect delivered"])
+    assert.ok(coverage.has(`machine: ${mark}`), mark);
+  assert.equal(last.open.size, 0);
+  assert.match(last.expired.join(), /^\d+\.\d+(,\d+\.\d+)+$/);
+  assert.ok(last.beats > 1);
+});
+
+test("a deploy that removes the command of a timer is a violation", async () => {
+  const next = shop.upgrade({ commands: { pay: shop.commands.pay } });
+  const workload = defineMachineWorkload(shop, ({ unique }) => ({ propose: "place", input: unique }));
+  const { verdict } = await run(next, workload, { hasFaults: false });
+  assert.match(describeVerdict(verdict), /violation of D11 .* the timer \S+ has not run its command expire/);
+});
+
 test("the ledger reports a lost, a repeated, a rejected and a reordered command", () => {
   const found: string[] = [];
   const ledger = new EffectLedger((invariant, text) => found.push(`${invariant} ${text}`));

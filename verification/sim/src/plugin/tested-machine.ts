@@ -8,7 +8,7 @@
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { errorMessage } from "@quorate/foundation";
-import { decodeEntry } from "@quorate/machine";
+import { decodeEntry, type MachineOutcome } from "@quorate/machine";
 import type { Command, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
 import type { MachineSeen } from "../observe/observation.ts";
 import { RunningHash } from "../observe/observation-hash.ts";
@@ -91,10 +91,20 @@ export class TestedMachine {
       // The members propose switches, marks and reports themselves, so no client expects their results.
       if (this.definition.typed !== undefined && decodeEntry(data).request.kind !== "command") continue;
       const output = results[position];
+      if (this.definition.typed !== undefined) this.rejectTasks(output as MachineOutcome, index);
       const result = this.guard("results.encode", () => resultText(this.machine, output), index);
       this.see({ kind: "machine-result", index, data, result, output });
     }
     return results;
+  }
+
+  /** Any other error only rejects its command. With this one, a run would pass without having tested the command. */
+  private rejectTasks(outcome: MachineOutcome, index: number): void {
+    const name =
+      outcome.kind === "threw" && /^\w+(?= works only in cluster\.machine)/.exec(outcome.message)?.[0];
+    if (typeof name !== "string") return;
+    const message = `${name} works only in cluster.machine; add --host cluster`;
+    this.see({ kind: "machine-threw", what: "apply", index, message });
   }
 
   private snapshot(): Uint8Array | SnapshotReader {

@@ -29,6 +29,8 @@ const invariants = {
   D8: "all replicas agree",
   D9: "each migrate succeeds",
   D10: "the machine accepts the workload's inputs, and does not stop",
+  D11: "a timer that stays set runs its command once, and not early",
+  D12: "each effect of a command that has taken effect is delivered, with an ID of its own, and no other is",
 };
 
 /** `trace` receives only the first run, and so neither its repetition nor the runs that shrink it. */

@@ -6,9 +6,12 @@ import { isDeepStrictEqual } from "node:util";
 import { type MachineVersion, versionsOf } from "@quorate/machine/define";
 import type { HostedMachine, Plan } from "@quorate/sim";
 import type { Round } from "../run/round.ts";
+import { untilHealed } from "../run/until-healed.ts";
 import { MachineCallers } from "./machine-callers.ts";
 import { MachineProcess, type OpenMachine } from "./machine-process.ts";
+import { TaskLedger } from "./task-ledger.ts";
 import type { TracedState } from "./traced-machine.ts";
+import type { TracedTasks } from "./traced-tasks.ts";
 
 /** A replica keeps its number and its installed version when its process is replaced. */
 type Replica = { readonly number: number; code: MachineVersion; process: MachineProcess };
@@ -26,6 +29,7 @@ export class MachineApplication {
   private readonly plan: Plan;
   private readonly definition: MachineVersion;
   private readonly callers: MachineCallers;
+  private readonly tasks: TaskLedger;
   private readonly replicas: Replica[] = [];
   private processes = 0;
   private isDeploying = true;
@@ -35,6 +39,7 @@ export class MachineApplication {
     this.plan = plan;
     this.definition = machine.definition;
     this.callers = new MachineCallers(round, plan.seed, machine);
+    this.tasks = new TaskLedger(round);
   }
 
   async run(): Promise<void> {
@@ -50,6 +55,7 @@ export class MachineApplication {
       ...(parameters["crashes"] === true ? replicas.map((replica) => this.crashAtTimes(replica)) : []),
     ]);
     await round.healed;
+    await this.finishTasks();
     await this.checkFinalState();
   }
 
@@ -58,7 +64,7 @@ export class MachineApplication {
   }
 
   private start(code: MachineVersion): MachineProcess {
-    return new MachineProcess(this.round, `r${++this.processes}`, code);
+    return new MachineProcess(this.round, `r${++this.processes}`, code, this.tasks);
   }
 
   /** Does work on a replica's open machine, and begins again in the next process whenever one ends first. */
@@ -134,6 +140,23 @@ export class MachineApplication {
     this.round.mark("activation");
   }
 
+  /** Moves the clocks to the time of the last timer, and waits for the tasks that are left. It does not wait for those that they leave in turn. */
+  private async finishTasks(): Promise<void> {
+    const { round, tasks } = this;
+    const { process } = round.random.pick(this.replicas);
+    const open = await process.opened;
+    const read = (): Promise<TracedTasks> => round.insist(() => open.read((state) => state.tasks));
+    const left = await read();
+    const nowMs = process.wallNowMs();
+    const skippedMs = Math.ceil(tasks.dueMsOf(left, nowMs) - nowMs);
+    if (skippedMs > 0) round.note(`all clocks advance by ${skippedMs} ms`);
+    tasks.skippedMs = Math.max(0, skippedMs);
+    await untilHealed(round, "D11", async () => tasks.findWaitingTimer(left, await read()));
+    tasks.isFrozen = true;
+    const last = await read();
+    await untilHealed(round, "D12", async () => tasks.findWaitingEffect(last));
+  }
+
   /** A new process, which has only the store to go by, must have the same state as those that have followed the log. */
   private async checkFinalState(): Promise<void> {
     const { round, callers } = this;
@@ -149,6 +172,7 @@ export class MachineApplication {
     // A command whose call has failed may still take effect between two of these reads.
     do states = await Promise.all(processes.map(readState));
     while (new Set(states.map(({ tokens }) => tokens.length)).size > 1);
+    this.tasks.check((states[0] as TracedState).tasks);
     const other = processes.find((_, at) => !isDeepStrictEqual(states[at], states[0]));
     if (other !== undefined)
       round.fail("D8", `${other.name} and ${newcomer.name} have different states after the same commands`);

@@ -2,12 +2,11 @@
  * Makes the calls that a user's workload chooses, and checks their results.
  */
 
-import { inspect } from "node:util";
 import { errorMessage } from "@quorate/foundation";
 import { type ClientContext, type HostedMachine, RandomStreams, type TypedCall } from "@quorate/sim";
 import type { Round } from "../run/round.ts";
 import { EffectLedger } from "./effect-ledger.ts";
-import type { MachineProcess, OpenMachine } from "./machine-process.ts";
+import { describeCall, type MachineProcess, type OpenMachine } from "./machine-process.ts";
 import { MigrationFailure, migrateFrom, type TracedState } from "./traced-machine.ts";
 
 type Command = { readonly name: string; readonly input: unknown; readonly token: string };
@@ -67,7 +66,7 @@ export class MachineCallers {
   ): Promise<void> {
     const { name, input, token } = command;
     const id = kind === "without id" ? undefined : token;
-    const subject = `the command ${token}, ${name}(${input === undefined ? "" : inspect(input, { breakLength: Number.POSITIVE_INFINITY })})`;
+    const subject = `the command ${token}, ${describeCall(name, input)}`;
     if (id !== undefined) this.unsettled.add(command);
     const outcome = await process.attempt(subject, open.propose(name, { token, input }, { id }));
     if (outcome.kind === "unknown") return;

@@ -2,11 +2,14 @@
  * One process of a user's application, from its start to its crash or shutdown.
  */
 
+import { inspect } from "node:util";
 import { type Client, ClientError, type SharedMachine } from "@quorate/client";
 import type { MachineVersion } from "@quorate/machine/define";
 import type { Application } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../run/round.ts";
+import type { TaskLedger } from "./task-ledger.ts";
 import { type TracedCommands, type TracedState, traceMachine } from "./traced-machine.ts";
+import type { TracedEffect } from "./traced-tasks.ts";
 import { type RunUserCode, userCodeOf } from "./user-code.ts";
 
 export type OpenMachine = SharedMachine<TracedState, TracedCommands>;
@@ -21,23 +24,27 @@ export class MachineProcess {
   /** The user's version that it runs. */
   readonly code: MachineVersion;
   readonly runUserCode: RunUserCode;
+  readonly wallNowMs: () => number;
   /** Resolves when the machine is open; never if the process ends before that. */
   readonly opened: Promise<OpenMachine>;
   /** Whether it has crashed or begun to shut down. */
   isEnding = false;
   private readonly round: Round;
+  private readonly tasks: TaskLedger;
   private readonly application: Application;
   private readonly client: Client;
   private readonly death = Promise.withResolvers<null>();
 
-  constructor(round: Round, name: string, code: MachineVersion) {
+  constructor(round: Round, name: string, code: MachineVersion, tasks: TaskLedger) {
     this.round = round;
+    this.tasks = tasks;
     this.name = name;
     this.code = code;
     this.application = round.startApplication(name);
     const { clock } = this.application;
     const originMs = wallOriginMs + round.random.between(-skewMsMax, skewMsMax);
-    const wallNow = (): number => Math.floor(originMs + round.nowMs);
+    const wallNow = (): number => Math.floor(originMs + round.nowMs + tasks.skippedMs);
+    this.wallNowMs = wallNow;
     this.runUserCode = userCodeOf(this.application, wallNow);
     this.client = round.holder(this.application, {
       clock: {
@@ -94,14 +101,24 @@ export class MachineProcess {
   }
 
   private async open(): Promise<OpenMachine> {
-    const definition = traceMachine(this.code, this.runUserCode);
+    const definition = traceMachine(this.code, this.runUserCode, this.tasks);
     const onError = (error: Error): void => this.noteError("the machine", error);
+    const traced = ({ token, name, input }: TracedEffect, { id }: { readonly id: string }): void => {
+      this.note(`has got the effect ${token}, ${describeCall(name, input)}`);
+      this.tasks.noteDelivery(token, id);
+    };
     for (; ; await this.sleep(200)) {
       const outcome = await this.attempt(
         "opening",
-        this.client.machine("simulated", definition, { onError }),
+        this.client.machine("simulated", definition, { onError, effects: { traced } }),
       );
-      if (outcome.kind === "ok") return outcome.value;
+      if (outcome.kind !== "ok") continue;
+      outcome.value.onChange(({ command, input: call }) => {
+        if (command === null || call.timer === undefined) return;
+        this.note(`sees the timer ${call.timer} run ${describeCall(command, call.input)}`);
+        this.round.mark("timer fired");
+      });
+      return outcome.value;
     }
   }
 
@@ -113,4 +130,9 @@ export class MachineProcess {
     if (code === "invalid" || code === "machine-stopped")
       this.round.fail("D10", `${subject} on ${this.name} failed: ${error.message}`);
   }
+}
+
+/** A command or an effect with its input, for the trace. */
+export function describeCall(name: string, input: unknown): string {
+  return `${name}(${input === undefined ? "" : inspect(input, { breakLength: Number.POSITIVE_INFINITY })})`;
 }

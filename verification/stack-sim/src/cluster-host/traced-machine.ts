@@ -11,37 +11,55 @@ import {
   type SharedCommandContext,
   versionsOf,
 } from "@quorate/machine/define";
+import type { TaskLedger } from "./task-ledger.ts";
+import { noteFiring, type TracedCall, type TracedTasks, traceContext } from "./traced-tasks.ts";
 import type { RunUserCode } from "./user-code.ts";
 
-/** The user's state, and the token of each command that has taken effect, in order. */
-export type TracedState = { readonly value: object; readonly tokens: string[] };
+/** The user's state, the token of each command that has taken effect, in order, and the tasks. */
+export type TracedState = { readonly value: object; readonly tokens: string[]; readonly tasks: TracedTasks };
 
 export type TracedCommands = Record<
   string,
-  (state: TracedState, call: { token: string; input: unknown }, context: SharedCommandContext) => unknown
+  (state: TracedState, call: TracedCall, context: SharedCommandContext) => unknown
 >;
 
 /** A user's `migrate` has failed. */
 export class MigrationFailure extends Error {}
 
 /** The traced form of a version and of those before it. */
-export function traceMachine(code: MachineVersion, run: RunUserCode): Machine<TracedState, TracedCommands> {
+export function traceMachine(
+  code: MachineVersion,
+  run: RunUserCode,
+  ledger: TaskLedger,
+): Machine<TracedState, TracedCommands> {
   const { name, version, origin } = code;
   const commands: TracedCommands = {};
   for (const [key, command] of Object.entries(code.commands as MachineCommands<never>))
-    commands[key] = ({ value, tokens }, { token, input }, context) => {
+    commands[key] = ({ value, tokens, tasks }, { token, input, timer }, real) => {
+      if (timer !== undefined && ledger.isFrozen) throw new Error("the run is over");
+      if (timer !== undefined) noteFiring(tasks, timer, token, real.nowMs);
       tokens.push(token);
-      return run(() => command.call(code.commands, value as never, input as never, context));
+      const context = traceContext(tasks, real);
+      try {
+        return run(() => command.call(code.commands, value as never, input as never, context));
+      } catch (error) {
+        if (timer !== undefined) ledger.thrown.add(token);
+        throw error;
+      }
     };
   if ("initial" in origin) {
-    const initial: TracedState = { value: origin.initial, tokens: [] };
+    const initial: TracedState = {
+      value: origin.initial,
+      tokens: [],
+      tasks: { timers: new Map(), effects: [], problem: null },
+    };
     return defineMachine({ ...(name !== undefined && { name }), version, initial, commands });
   }
-  const migrate = ({ value, tokens }: TracedState): TracedState => ({
+  const migrate = ({ value, ...traces }: TracedState): TracedState => ({
     value: migrateOnce(value, code, run),
-    tokens,
+    ...traces,
   });
-  return traceMachine(origin.previous, run).upgrade({
+  return traceMachine(origin.previous, run, ledger).upgrade({
     commands,
     ...(origin.migrate !== null && { migrate }),
   });
