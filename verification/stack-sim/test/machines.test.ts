@@ -22,7 +22,7 @@ test("shared machine: opens although its lease expires before the first write of
     assert.equal((await machine.propose("append", { token: "a" })).position, 0);
   }));
 
-test("default campaigns run checkpoints, reloads, deploys and restores of a machine", {
+test("default campaigns run checkpoints, reloads, deploys, restores and tasks of a machine", {
   timeout: 300_000,
 }, async () => {
   const missing = new Set([
@@ -35,6 +35,15 @@ test("default campaigns run checkpoints, reloads, deploys and restores of a mach
     "opened past the migration",
     "entry with parts",
     "served after a restore",
+    ...["timer fired", "timer replaced", "timer cleared", "timer threw", "command with tasks threw"],
+    ...[
+      "handler throws",
+      "handler hangs",
+      "effect delivered again",
+      "task dropped",
+      "task waited for its code",
+    ],
+    "id with idRetentionMs",
   ]);
   for (let seed = 2; seed <= 2000 && missing.size > 0; seed += 2) {
     const plan = stackPlan(seed);

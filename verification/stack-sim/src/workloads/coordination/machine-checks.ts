@@ -2,19 +2,32 @@
  * The final checks of a shared machine, on a cluster that is healed or was restored.
  */
 
+import { MachineTools } from "@quorate/client/machine-tools";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { describeState, migratingVersion, replay } from "./machine-code.ts";
 import { isStop, type MachineDeploys, machineName, type Session } from "./machine-deploys.ts";
 import type { MachineLedger } from "./machine-ledger.ts";
-import type { Replica } from "./replica.ts";
+import type { MachineTasks } from "./machine-tasks.ts";
+import type { Replica, WallTime } from "./replica.ts";
 
 /** A checkpoint is due once the log has this size, and that of the latest checkpoint. */
 const dueBytesMin = 256 * 1024;
 /** Fits the smallest `--max-request-bytes` of a run. */
 const paddingBytesMax = 200_000;
+/** The checks wait this long for a task, and skip the rest of its time. */
+const taskWaitMsMax = 600;
 
-type Scene = { readonly round: Round; readonly ledger: MachineLedger; readonly deploys: MachineDeploys };
+/** A change of `originMs` moves the wall clocks of all replicas. */
+export type MovableWall = Pick<WallTime, "skewMsMax"> & { originMs: number };
+
+type Scene = {
+  readonly round: Round;
+  readonly ledger: MachineLedger;
+  readonly deploys: MachineDeploys;
+  readonly tasks: MachineTasks;
+  readonly wall: MovableWall;
+};
 
 type Head = {
   readonly shape: number;
@@ -28,6 +41,8 @@ export async function checkHealedMachine(
   idle: ReadonlyMap<Replica, Session>,
 ): Promise<void> {
   const { round } = scene;
+  // Waiting for a handler's timeout costs several times as much as the rest of a run.
+  if (round.random.chance(970_000)) scene.tasks.endHangs();
   await untilHealed(round, "XP76", async () => {
     const late = replicas.find((one) => !idle.has(one));
     return late === undefined ? null : `${late.name} has not opened the machine, or a call has not ended`;
@@ -39,15 +54,21 @@ export async function checkHealedMachine(
   else if (checkpoint.totals.logBytes > 0) round.mark("checkpoints and trims under faults");
   const sessions = await completeDeploy(scene, mixed);
   const session = round.random.pick(sessions);
+  await finishTasks(scene, sessions, session);
   await checkTrimmed(scene, session);
   await checkStates(scene, sessions, session.replica);
   if (round.nextOf("last rollback", [true, false]))
     await checkServing(scene, await open(scene, session.replica, false));
 }
 
-async function open({ round, deploys }: Scene, replica: Replica, hasMigrate: boolean): Promise<Session> {
+async function open(
+  { round, deploys }: Scene,
+  replica: Replica,
+  hasMigrate: boolean,
+  isComplete = false,
+): Promise<Session> {
   for (; ; await round.sleep(200)) {
-    const session = await deploys.open(replica, deploys.draw(hasMigrate));
+    const session = await deploys.open(replica, deploys.draw(hasMigrate, isComplete));
     if (session !== null) return session;
   }
 }
@@ -114,6 +135,35 @@ async function completeDeploy(scene: Scene, mixed: readonly Session[]): Promise<
   return sessions;
 }
 
+/** Waits until the machine has no task. It deploys the code that one lacks, and moves the clocks past long delays and lost claims. */
+async function finishTasks(scene: Scene, sessions: readonly Session[], session: Session): Promise<void> {
+  const { round, tasks, wall } = scene;
+  const { replica } = session;
+  const tools = new MachineTools(replica.client, round.prefix, machineName);
+  const known = new Set(sessions.flatMap(({ release }) => [...release.names, ...release.handlers]));
+  let isComplete = false;
+  await untilHealed(round, "XP81", async () =>
+    tasks.hasRunningHandler ? "a handler's signal is not aborted" : null,
+  );
+  await untilHealed(round, "XP81", async () => {
+    const left = await round.insist(() => tools.readTasks());
+    const last = left.at(-1);
+    if (last === undefined) return null;
+    if (!isComplete && left.some(({ name }) => !known.has(name))) {
+      round.mark("task waited for its code");
+      await open(scene, replica, true, true);
+      isComplete = true;
+    }
+    const waitMs = last.dueMs - Math.max(...sessions.map((one) => one.replica.wallMs()));
+    if (waitMs > taskWaitMsMax) {
+      wall.originMs += waitMs - taskWaitMsMax / 3;
+      // An entry makes the replicas read their clocks.
+      await append(scene, session, 0);
+    }
+    return `the machine has the tasks ${left.map(({ key }) => key).join(" ")}`;
+  });
+}
+
 /** Once commands have made a checkpoint due, only that checkpoint is left: no entry, no part and no turn. */
 async function checkTrimmed(scene: Scene, session: Session): Promise<void> {
   const { round } = scene;
@@ -165,6 +215,7 @@ async function checkStates(scene: Scene, sessions: readonly Session[], replica: 
   const stored = await read(fresh);
   ledger.noteState("a new replica", stored.tokens, lengthMin);
   ledger.checkSteps(stored.steps);
+  scene.tasks.check(stored);
   const expected = describeState(stored);
   const compare = (invariant: string, who: string, own: string): void => {
     if (own !== expected) round.fail(invariant, `${who} has the state ${own}, and a new replica ${expected}`);

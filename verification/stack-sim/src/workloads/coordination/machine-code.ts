@@ -3,16 +3,24 @@
  * in what order, and the random choice of each, from which plain JavaScript can compute the rest of the state.
  */
 
-import { type CommandContext, defineMachine, type Machine, type SharedMachine } from "@quorate/client";
+import {
+  type CommandContext,
+  defineMachine,
+  type Machine,
+  type SharedCommandContext,
+  type SharedMachine,
+} from "@quorate/client";
 import type { RandomStream } from "@quorate/sim";
 
 /** Of the versions 1 to 4, only this one has a `migrate`. */
 export const migratingVersion = 3;
 
+export const effectNames = ["mail", "charge"] as const;
+
 type Item = { readonly token: string; moves: number };
 
 /** What a command has done. `shape` is that of the state before it. */
-type Step = { readonly name: Name; readonly draw: number; readonly shape: number };
+type Step = { readonly name: Name; readonly draw: number; readonly shape: number; readonly nowMs: number };
 
 export type State = {
   readonly tokens: string[];
@@ -37,7 +45,23 @@ export type Input = {
   readonly mayThrow?: boolean;
   /** Resizes the state. */
   readonly ballastBytes?: number;
+  /** Made before the command may throw. */
+  readonly tasks?: readonly TaskCall[];
+  /** Whether half of its runs throw during the faults. A timer needs that, because an idle machine would fail `mayThrow` for ever. */
+  readonly isFlaky?: boolean;
 };
+
+/** A call of `setTimer`, `clearTimer` or `emit`. */
+export type TaskCall =
+  | {
+      readonly kind: "set";
+      readonly key: string;
+      readonly afterMs: number;
+      readonly command: Name;
+      readonly input: Input;
+    }
+  | { readonly kind: "clear"; readonly key: string }
+  | { readonly kind: "emit"; readonly name: string; readonly token: string };
 
 /** Where, when and with which code a command has run, and what it has drawn. */
 export type Receipt = CommandContext & {
@@ -76,7 +100,7 @@ const effects = {
 
 export type Name = keyof typeof effects;
 
-type Commands = Record<Name, (state: State, input: Input, context: CommandContext) => Receipt>;
+type Commands = Record<Name, (state: State, input: Input, context: SharedCommandContext) => Receipt>;
 
 /** One replica's copy of the machine. It has only the commands of its release. */
 export type Copy = SharedMachine<State, Commands>;
@@ -87,12 +111,21 @@ export type Release = {
   /** The shape of the state that its newest commands and its queries get. */
   readonly shape: number;
   readonly names: readonly Name[];
+  /** The effects that it can deliver. */
+  readonly handlers: readonly string[];
+  readonly idRetentionMs: number | undefined;
   readonly machine: Machine<State, Commands>;
 };
 
 /** Draws a release with its own commands, check and `initial`. Its commands draw from `random` whenever they run. */
-export function drawRelease(random: RandomStream, number: number, version: number): Release {
-  const optional = (["open", "close", "reopen", "count"] as const).filter(() => random.chance(750_000));
+export function drawRelease(
+  random: RandomStream,
+  number: number,
+  version: number,
+  { isComplete = false, hasFaults = (): boolean => false } = {},
+): Release {
+  const isIncluded = (): boolean => isComplete || random.chance(750_000);
+  const optional = (["open", "close", "reopen", "count"] as const).filter(isIncluded);
   const divisor = random.between(2, 4);
   const namesOf = (one: number): readonly Name[] => [
     "append",
@@ -101,9 +134,12 @@ export function drawRelease(random: RandomStream, number: number, version: numbe
   ];
   const commandOf =
     (name: Name, codeShape: number): Commands[Name] =>
-    (state, { token, mayThrow, ballastBytes }, { index, nowMs }) => {
+    (state, { token, mayThrow, ballastBytes, tasks = [], isFlaky }, context) => {
+      const { index, nowMs } = context;
       const draw = random.below(1_000_000);
-      const position = perform(state, token, { name, draw, shape: state.shape });
+      const position = perform(state, token, { name, draw, shape: state.shape, nowMs });
+      for (const call of tasks) callTask(call, context);
+      if (isFlaky === true && hasFaults() && draw % 2 === 0) throw new Error(`release ${number} is flaky`);
       if (mayThrow === true && position % divisor === 0)
         throw Object.assign(new Error(`release ${number} rejects position ${position}`), { draw });
       if (ballastBytes !== undefined) state.ballast = "x".repeat(ballastBytes);
@@ -116,7 +152,15 @@ export function drawRelease(random: RandomStream, number: number, version: numbe
     const commands = commandsOf(next);
     machine = machine.upgrade<Commands>(next === migratingVersion ? { migrate, commands } : { commands });
   }
-  return { number, version, shape: shapeOf(version), names: namesOf(version), machine };
+  return {
+    number,
+    version,
+    shape: shapeOf(version),
+    names: namesOf(version),
+    handlers: effectNames.filter(isIncluded),
+    idRetentionMs: random.pick([undefined, 3_600_000, 86_400_000]),
+    machine,
+  };
 }
 
 /** The state that plain JavaScript gets from the tokens and steps of this one. */
@@ -146,6 +190,12 @@ export function describeState({ open, closed, latest, ballast, tally, totals, ..
     totals.draws ?? 0,
     rest,
   ]);
+}
+
+function callTask(call: TaskCall, { setTimer, clearTimer, emit }: SharedCommandContext): void {
+  if (call.kind === "emit") emit(call.name, call.token);
+  else if (call.kind === "clear") clearTimer(call.key);
+  else setTimer(call.key, { afterMs: call.afterMs, command: call.command, input: call.input });
 }
 
 function shapeOf(version: number): number {

@@ -5,6 +5,7 @@
 import { ClientError } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import { type Copy, drawRelease, migratingVersion, type Release } from "./machine-code.ts";
+import type { MachineTasks } from "./machine-tasks.ts";
 import type { Replica } from "./replica.ts";
 
 export const machineName = "list";
@@ -16,6 +17,7 @@ export class MachineDeploys {
   /** Whether any replica has seen the migration. */
   isMigrated = false;
   private readonly round: Round;
+  private readonly tasks: MachineTasks;
   /** From then on, most releases have the `migrate`. Before, only canaries do. */
   private readonly deployMs: number;
   /** Whether replicas request the migration during the faults. */
@@ -25,7 +27,7 @@ export class MachineDeploys {
   /** Whether the migration was requested, or a release that has it may have found the store empty. */
   private mayBeMigrated = false;
 
-  constructor(round: Round) {
+  constructor(round: Round, tasks: MachineTasks) {
     const [share, activatesEarly] = round.nextOf("deploy", [
       [0.2, true],
       [0.5, true],
@@ -34,6 +36,7 @@ export class MachineDeploys {
       [0, true],
     ] as const);
     this.round = round;
+    this.tasks = tasks;
     this.deployMs = round.nowMs + round.activeMs * share;
     this.activatesEarly = activatesEarly;
   }
@@ -45,9 +48,14 @@ export class MachineDeploys {
     return this.draw(this.isDeploying !== isException);
   }
 
-  draw(hasMigrate: boolean): Release {
-    const { random } = this.round;
-    return drawRelease(random, ++this.releases, (hasMigrate ? migratingVersion : 1) + random.below(2));
+  /** A complete release has every command and handler. */
+  draw(hasMigrate: boolean, isComplete = false): Release {
+    const { round } = this;
+    const version = (hasMigrate ? migratingVersion : 1) + round.random.below(2);
+    return drawRelease(round.random, ++this.releases, version, {
+      isComplete,
+      hasFaults: () => round.isActive,
+    });
   }
 
   /** Draws whether a replica closes its copy now, to open another release. */
@@ -64,9 +72,10 @@ export class MachineDeploys {
   /** Resolves to null if the cluster has failed. */
   async open(replica: Replica, release: Release): Promise<Session | null> {
     const { round } = this;
-    const { number, version, machine, names } = release;
+    const { number, version, machine, names, idRetentionMs } = release;
     let [isOpen, stops] = [false, 0];
     const onError = (error: Error): void => {
+      if (this.tasks.isExpected(error)) return;
       if (!isStop(error)) return replica.checkError("machine", error, []);
       const { leases, failures } = replica.connections;
       const text = `${replica.name} with version ${version} reports: ${error.message}`;
@@ -77,7 +86,8 @@ export class MachineDeploys {
       if (isOpen && failures === 0 && !leases.hasAnyLapsed) round.failUnlessRolledBack("XP77", text);
     };
     this.mayBeMigrated ||= !this.hasOpened && version >= migratingVersion;
-    const opening = replica.client.machine(machineName, machine, { onError });
+    const effects = this.tasks.handlersOf(replica, release);
+    const opening = replica.client.machine(machineName, machine, { onError, effects, idRetentionMs });
     const opened = await replica.attempt("machine", opening, ["busy", "machine-stopped"]);
     if (opened.kind !== "ok") {
       if (isStop(opened.error))
@@ -85,7 +95,9 @@ export class MachineDeploys {
       return null;
     }
     isOpen = this.hasOpened = true;
-    replica.note(`has opened release ${number}, of version ${version} with ${names.join()}`);
+    replica.note(
+      `has opened release ${number}, of version ${version} with ${[...names, ...release.handlers].join()}`,
+    );
     const session = { replica, release, copy: opened.value };
     this.checkVersion(session);
     return session;

@@ -3,7 +3,7 @@
  */
 
 import type { Outcome, Round } from "../../run/round.ts";
-import type { Input, Name, Receipt, State } from "./machine-code.ts";
+import type { Input, Name, Receipt, State, TaskCall } from "./machine-code.ts";
 import type { WallTime } from "./replica.ts";
 
 /** A command, which several calls share if it has an ID. */
@@ -32,6 +32,8 @@ export class MachineLedger {
   private readonly tokens: string[] = [];
   private readonly receipts = new Map<number, Receipt>();
   private readonly positions = new Map<string, number>();
+  /** The keys of the timers, by the tokens of their commands. */
+  private readonly timerKeys = new Map<string, string>();
   /** The highest index that any command has had, also in a cluster that was lost. */
   highestIndex = 0;
 
@@ -53,6 +55,23 @@ export class MachineLedger {
   nameAt(index: number): Name | null {
     const position = this.receipts.values().find((one) => one.index === index)?.position ?? -1;
     return this.commands.get(this.tokens[position] ?? "")?.name ?? null;
+  }
+
+  tasksOf(token: string): readonly TaskCall[] {
+    return this.commands.get(token)?.input.tasks ?? [];
+  }
+
+  /** Null unless a timer runs the command. */
+  timerKeyOf(token: string): string | null {
+    return this.timerKeys.get(token) ?? null;
+  }
+
+  /** Creates the command of a timer, which counts as called. */
+  createForTimer(key: string, name: Name, input: Omit<Input, "token">): Input {
+    const command = this.create(name, input, false);
+    command.calls++;
+    this.timerKeys.set(command.input.token, key);
+    return command.input;
   }
 
   create(name: Name, input: Omit<Input, "token">, hasId: boolean): Command {

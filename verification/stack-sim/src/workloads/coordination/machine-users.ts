@@ -1,14 +1,16 @@
 /**
- * One shared machine on every replica: commands, repeats, reads and a listener, while each replica goes from release to release.
+ * One shared machine on every replica: commands, repeats, tasks, reads and a listener, while each replica goes from release to release.
  */
 
 import type { ClientErrorCode } from "@quorate/client";
 import type { Outcome, Round } from "../../run/round.ts";
-import { checkHealedMachine } from "./machine-checks.ts";
+import { checkHealedMachine, type MovableWall } from "./machine-checks.ts";
 import { migratingVersion, type Receipt } from "./machine-code.ts";
 import { MachineDeploys, type Session } from "./machine-deploys.ts";
 import { type Command, MachineLedger } from "./machine-ledger.ts";
-import type { PrimitiveUsers, Replica, WallTime } from "./replica.ts";
+import { dropTasksAtTimes } from "./machine-operator.ts";
+import { MachineTasks } from "./machine-tasks.ts";
+import type { PrimitiveUsers, Replica } from "./replica.ts";
 
 /** `version-inactive` and `machine-stopped` have checks of their own. */
 const codes: readonly ClientErrorCode[] = [
@@ -24,18 +26,22 @@ export class MachineUsers implements PrimitiveUsers {
   private readonly round: Round;
   private readonly deploys: MachineDeploys;
   private readonly ledger: MachineLedger;
+  private readonly tasks: MachineTasks;
+  private readonly wall: MovableWall;
   private readonly paddingBytesMax: number;
   /** Whether the state is still to grow beyond one chunk, by an entry with parts. */
   private needsBallast: boolean;
   /** The sessions whose users have finished. */
   private readonly idle = new Map<Replica, Session>();
 
-  constructor(round: Round, wall: WallTime) {
+  constructor(round: Round, wall: MovableWall) {
     const { random } = round;
     const hasSmallRequests = round.hasFlag("max-request-bytes");
     this.round = round;
-    this.deploys = new MachineDeploys(round);
+    this.wall = wall;
     this.ledger = new MachineLedger(round, wall);
+    this.tasks = new MachineTasks(round, this.ledger);
+    this.deploys = new MachineDeploys(round, this.tasks);
     this.paddingBytesMax = hasSmallRequests ? 50_000 : random.pick([40_000, 120_000, 250_000]);
     this.needsBallast = random.chance(150_000) && !hasSmallRequests;
   }
@@ -76,9 +82,13 @@ export class MachineUsers implements PrimitiveUsers {
     }
   }
 
+  operate(): Promise<void> {
+    return dropTasksAtTimes(this.round, this.tasks);
+  }
+
   checkHealed(replicas: readonly Replica[]): Promise<void> {
-    const { round, ledger, deploys } = this;
-    return checkHealedMachine({ round, ledger, deploys }, replicas, this.idle);
+    const { round, ledger, deploys, tasks, wall } = this;
+    return checkHealedMachine({ round, ledger, deploys, tasks, wall }, replicas, this.idle);
   }
 
   /** Between two changes without a command, the reported commands have no gap, not even at a restore. */
@@ -117,12 +127,17 @@ export class MachineUsers implements PrimitiveUsers {
       const hasBallast = this.needsBallast && random.chance(200_000);
       const input = {
         mayThrow: random.chance(200_000),
+        tasks: this.tasks.draw(release.names.filter((name) => name !== "reverse")),
         ...(random.chance(400_000) && { padding: new Uint8Array(random.below(this.paddingBytesMax)) }),
         ...(hasBallast && { ballastBytes: 530_000 }),
       };
       if (hasBallast) this.needsBallast = random.chance(500_000);
       const hasId = random.chance(400_000);
       const outcome = await this.propose(session, ledger.create(random.pick(release.names), input, hasId));
+      if (outcome.kind === "ok" && hasId && release.idRetentionMs !== undefined)
+        round.mark("id with idRetentionMs");
+      if (outcome.kind !== "ok" && outcome.error.code === "command-failed" && input.tasks.length > 0)
+        round.mark("command with tasks threw");
       if (outcome.kind === "ok" && hasBallast) round.mark("entry with parts");
       // Another replica's call with the same ID may be faster.
       if (outcome.kind !== "ok" || hasId) return [];

@@ -4,7 +4,6 @@
 
 import type { Workload } from "../../run/round.ts";
 import { MachineUsers } from "./machine-users.ts";
-import type { WallTime } from "./replica.ts";
 import { runReplicas } from "./replica-set.ts";
 
 export const machinesWorkload: Workload = {
@@ -21,12 +20,16 @@ export const machinesWorkload: Workload = {
     XP76: "all replicas serve the stored machine after the faults or a restore",
     XP77: "a release works at once, and its migration runs once, on request, when the running replicas have it",
     XP78: "every release opens a machine, and only calls of code that lacks its migration fail",
+    XP79: "a timer fires at most once, not early, and only while it is set",
+    XP80: "an effect needs a command that has taken effect, and has one ID of its own",
+    XP81: "every timer fires and every effect is delivered after the faults",
   },
-  run(round) {
-    const wall: WallTime = {
+  async run(round) {
+    const wall = {
       originMs: Date.UTC(2030, 0, 1),
       skewMsMax: round.random.pick([0, 100, 3000, 14_000]),
     };
-    return runReplicas(round, wall, [new MachineUsers(round, wall)]);
+    const users = new MachineUsers(round, wall);
+    await Promise.all([runReplicas(round, wall, [users]), users.operate()]);
   },
 };

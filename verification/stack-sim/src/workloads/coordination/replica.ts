@@ -126,6 +126,11 @@ export class Replica {
     return this.ending.signal.aborted;
   }
 
+  /** Aborted when {@link hasEnded} becomes true. */
+  get endSignal(): AbortSignal {
+    return this.ending.signal;
+  }
+
   /** Whether its users should start more work. */
   get isBusy(): boolean {
     return this.round.isActive && !this.hasEnded;
