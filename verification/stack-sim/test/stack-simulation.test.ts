@@ -5,6 +5,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { allWorkloads } from "../src/all-workloads.ts";
 import { stackPlan, workloadsOf } from "../src/plan.ts";
+import type { Workload } from "../src/run/round.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
 const options = { timeout: 60_000 };
@@ -30,6 +31,23 @@ test("a whole-stack run with faults passes, and repeats exactly", options, async
   assert.ok(traced.figures.faults > 0 && traced.figures.answered > 20);
   assert.ok(lines.includes("a info listening for clients at http://10.0.0.1:2379"));
   assert.equal((await new StackSimulation(plan).run()).hash, traced.hash);
+});
+
+test("a client is named after its application, because the real process's ID would reach the run's hash", async () => {
+  const names: string[] = [];
+  const workload: Workload = {
+    ...{ name: "named", percent: 0, invariants: {} },
+    async run(round) {
+      for (const given of [{}, { coordination: { prefix: "a/" } }, { coordination: { replica: "own" } }])
+        names.push(
+          round.client(round.startApplication(`a${names.length}`), "app", given).coordination.replica,
+        );
+    },
+  };
+  await new StackSimulation(stackPlan(1, { members: 1, hasFaults: false, workloads: [] }), null, null, [
+    workload,
+  ]).run();
+  assert.deepEqual(names, ["named-a0", "named-a1", "own"]);
 });
 
 test(

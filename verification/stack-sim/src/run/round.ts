@@ -232,6 +232,8 @@ export class Round {
       ...(this.features.auth === "off" ? {} : { credentials: users[user] }),
       ...application.clientSeams(options),
       ...options,
+      // The default has the real process's ID, which must not reach the store.
+      coordination: { replica: application.name, ...options.coordination },
     };
   }
 
