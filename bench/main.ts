@@ -54,6 +54,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
     scrub: ["the CPU time of the background scan for damage", ""],
+    shards: [
+      "cluster.shards in deploys, kills and calls, beside an HTTP forward under Redis locks",
+      "[--only deploy,kill,calls,idle,growth] [--rounds N] [--no-redis]",
+    ],
     sim: ["the simulator's speed", null],
     soak: ["memory growth in an hour", "[--minutes N] [--rate N] [--bytes N] [--members N] [--slope N]"],
     start: ["start-up time, from the sources and from the build", "[--rounds N]"],
