@@ -217,3 +217,13 @@ simulatedTest("shards rejects bad arguments, and a list beyond its limit", async
   assert.throws(() => shards.holder("k".repeat(201)), { code: "invalid" });
   await rig.until(() => all.every((key) => shards.holder(key)?.isLocal));
 });
+
+simulatedTest("a holder that loses its lease during a write reports only the loss", async (rig) => {
+  const { start, errors, wait } = await setUpRooms(rig);
+  const a = await start("a", { keys: ["x"], ttlSeconds: 2, settleMs: 1_000 });
+  await untilLoads(rig, a.rooms, { a: 1 }, ["x"]);
+  await a.proxy.stop();
+  await wait(2_500);
+  assert.equal(errors.length, 1, errors.join("\n"));
+  assert.match(errors.join(), /shards "rooms" is lost/);
+});

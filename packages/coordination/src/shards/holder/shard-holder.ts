@@ -158,7 +158,7 @@ export class ShardHolder {
         failures = 0;
         onSuccess();
       } catch (cause) {
-        report(cause);
+        if (!signal.aborted) report(cause);
         await pause(clock, retryDelayMs(++failures, random), signal);
       }
     }
