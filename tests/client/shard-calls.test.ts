@@ -231,3 +231,25 @@ simulatedTest(
     assert.throws(typed, { code: "closed" });
   },
 );
+
+simulatedTest("a drain ends although every call of a busy key calls into its own shard", async (rig) => {
+  const { start, caller, errors } = await setUpRooms(rig);
+  const [a, { rooms }] = [await start("a"), await caller()];
+  const key = keysUpTo(20_000).find((one) => shardOf("hash", one) === shardOf("hash", "x")) ?? assert.fail();
+  await rooms.call("x", "where");
+  await start("b");
+  const calls = keysUpTo(30).map(() => rooms.call("x", "relay", { afterMs: 100, key }));
+  await calls[0];
+  const [places] = await Promise.all([Promise.all(calls), a.close()]);
+  assert.deepEqual([new Set(places), errors], [new Set(["a", "b"]), []]);
+});
+
+simulatedTest("a method that returns after a pause longer than the TTL has no result", async (rig) => {
+  const { start, wait } = await setUpRooms(rig);
+  const { rooms } = await start("a", { keys: ["x"] });
+  await rooms.call("x", "where");
+  const running = outcomeOf(rooms.call("x", "linger", 100));
+  await wait(10);
+  rig.stall(12_000);
+  assert.equal(await running, "lost unknown");
+});

@@ -2,7 +2,7 @@
  * One shard that this process holds, from its claim until it may pass on.
  *
  * A drain queues new calls, lets running ones finish, aborts the signal, refuses the queue and disposes of the objects. A running method
- * may await a call into its own shard, so after each second the drain admits the calls that wait. After five it aborts the signal anyway.
+ * may await a call into its own shard, so after each second the drain admits the calls that wait for idle keys. After five it aborts the signal anyway.
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
@@ -99,6 +99,8 @@ export class HeldShard implements ShardState {
         }
         wait(waitedMs + admitAfterMs);
         for (const object of this.objects.values()) {
+          // The calls behind a running method could each need another second.
+          if (object.isBusy) continue;
           for (const call of object.queue) call.isAdmitted = true;
           object.wake();
         }
