@@ -24,6 +24,7 @@ import { consulCatalogWorkload } from "./workloads/consul/consul-catalog.ts";
 import { consulKvWorkload } from "./workloads/consul/consul-kv.ts";
 import { coordinationWorkload } from "./workloads/coordination/coordination.ts";
 import { machinesWorkload } from "./workloads/coordination/machines.ts";
+import { shardsWorkload } from "./workloads/coordination/shards/shards.ts";
 import { bulkKeysWorkload, keysWorkload } from "./workloads/keys/keys.ts";
 import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
 import { expiryWorkload } from "./workloads/leases/expiry.ts";
@@ -51,6 +52,7 @@ export const allWorkloads: readonly Workload[] = [
   expiryWorkload,
   coordinationWorkload,
   machinesWorkload,
+  shardsWorkload,
   membershipOperator,
   maintenanceOperator,
   encryptionOperator,

@@ -28,8 +28,11 @@ import {
   mixedRun,
   operatorPercents,
   runKinds,
+  shardsPercent,
+  shardsRun,
   volumesPercent,
   volumesRun,
+  withShardsPercent,
 } from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
@@ -117,9 +120,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const rotated = isDrawn("shared machine", machinesPercent)
-    ? machinesRun
+  const inTurn = isDrawn("sharded application", shardsPercent)
+    ? shardsRun
     : pickInRotation(seed, runKinds).choice;
+  const rotated = isDrawn("shared machine", machinesPercent) ? machinesRun : inTurn;
   const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : rotated;
   const usual = isDrawn("volumes", volumesPercent) ? volumesRun : other;
   const turn = options.workloads === undefined ? usual : mixedRun;
@@ -138,7 +142,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
   const archive = kind.hasOwnArchive !== true && isDrawn("archive", archivePercent) ? ["archive"] : [];
   const machines = isDrawn("with machines", kind.withMachinesPercent ?? 0) ? ["machines"] : [];
-  const others = kind === volumesRun ? [] : [...companion, ...machines, ...(isCombined ? drawn : archive)];
+  const restores = kind.workloads?.some((name) => name === "disaster" || name === "archive-restore") === true;
+  const shards = restores && isDrawn("with shards", withShardsPercent) ? ["shards"] : [];
+  const others =
+    kind === volumesRun ? [] : [...companion, ...machines, ...shards, ...(isCombined ? drawn : archive)];
   const workloads = options.workloads ?? kind.workloads?.concat(others) ?? drawn;
   const faults = drawFaults(streams.stream("stack faults"), safetyMs);
   if (workloads.some((name) => name.startsWith("archive")))

@@ -94,6 +94,14 @@ export const machinesRun: RunKind = {
   members: [1, 1, 1, 1, 3],
 };
 
+/** The share of the seeds that are then left, and run `cluster.shards` instead, in percent. */
+export const shardsPercent = 7;
+
+export const shardsRun: RunKind = { ...machinesRun, workloads: ["shards"] };
+
+/** The share of the runs with a rescue or a restore that the workload `shards` joins, in percent. */
+export const withShardsPercent = 20;
+
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
 export const runKinds: readonly RunKind[] = [

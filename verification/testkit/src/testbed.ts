@@ -93,6 +93,8 @@ export type Infrastructure = {
   disconnect(application: Application): () => void;
   /** Partitions the machines of these applications from all others, until the returned function is called. */
   separate(applications: readonly Application[]): () => void;
+  /** Drops all packets between an application and the others, but not the servers, until the returned function is called. */
+  isolateFromApplications(application: Application): () => void;
   /** From now on, the machine of a killed process always survives, and closes its connections. */
   closeConnectionsAtDeath(): void;
   /** Kills an application, and starts another at its address, with its files or with an empty disk. */

@@ -77,6 +77,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   private readonly dns = new Map<string, readonly string[]>();
   private readonly byIp = new Map<string, Machine>();
   private readonly disconnectedIps = new Set<string>();
+  private readonly isolatedIps = new Set<string>();
   private readonly separatedIps = new Set<ReadonlySet<string>>();
   private readonly random: RandomStream;
   /** Each process, by its clock. */
@@ -240,6 +241,11 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return () => void this.separatedIps.delete(side);
   }
 
+  isolateFromApplications({ ip }: Application): () => void {
+    this.isolatedIps.add(ip);
+    return () => void this.isolatedIps.delete(ip);
+  }
+
   closeConnectionsAtDeath(): void {
     this.tcp.closesAtDeath = true;
   }
@@ -374,6 +380,8 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   }
 
   private route(fromIp: string, toIp: string): number | null {
+    const isIsolated = this.isolatedIps.has(fromIp) || this.isolatedIps.has(toIp);
+    if (isIsolated && !this.byIp.has(fromIp) && !this.byIp.has(toIp)) return null;
     const { random, world, disconnectedIps } = this;
     if (disconnectedIps.has(fromIp) || disconnectedIps.has(toIp)) return null;
     for (const side of this.separatedIps) if (side.has(fromIp) !== side.has(toIp)) return null;

@@ -14,7 +14,12 @@ import type { Work } from "./work.ts";
 import { WorkLedger } from "./work-ledger.ts";
 
 /** The IDs under which violations are reported: too many holders, and a grant that has overtaken an older request. */
-export type HoldInvariants = { readonly exclusion: string; readonly order: string };
+export type HoldInvariants = {
+  readonly exclusion: string;
+  readonly order: string;
+  /** Whether a replica may get its token again, as when a shard opens a key's next object. */
+  readonly reopens?: boolean;
+};
 
 type Grant = {
   readonly replica: Replica;
@@ -67,7 +72,10 @@ export class HoldLedger {
     const grant = { replica, hold, weight, rivals: new Set<Grant>() };
     replica.note(`holds ${this.subject} with the token ${token} and the weight ${weight}`);
     for (const other of grants) {
-      if (other.hold.fencingToken === token)
+      if (
+        other.hold.fencingToken === token &&
+        !(this.invariants.reopens === true && other.replica === replica)
+      )
         round.failUnlessRolledBack("XP2", `${this.subject} was granted twice with the token ${token}`);
       // A token is the request's position in the queue, so this request was waiting when the other was granted.
       if (other.hold.fencingToken > token) this.addRival(other, grant, this.invariants.order);

@@ -48,6 +48,7 @@ const healedDriftPpmMax = 49_000;
 
 export class Replica {
   readonly name: string;
+  readonly application: Application;
   readonly client: Client;
   readonly connections: ReplicaConnections;
   /** The TTL of its holds. */
@@ -68,7 +69,6 @@ export class Replica {
   beforeClose: (() => Promise<void>) | null = null;
   private readonly round: Round;
   private readonly wall: WallTime;
-  private readonly application: Application;
   private readonly infrastructure: Infrastructure;
   private readonly ending = new AbortController();
   private ended: Promise<void> | null = null;
@@ -78,7 +78,8 @@ export class Replica {
   private readonly timers = new Set<{ readonly delayMs: number }>();
   private skewMs: number;
 
-  constructor(round: Round, name: string, wall: WallTime) {
+  /** With `previous`, it restarts in the place of that process. */
+  constructor(round: Round, name: string, wall: WallTime, previous?: Application) {
     const { random } = round;
     this.round = round;
     this.name = name;
@@ -91,7 +92,7 @@ export class Replica {
         kind: round.nextOf("long work", holdKinds),
         afterMs: round.nowMs + random.below(round.activeMs) * 0.7,
       };
-    this.application = round.startApplication(name);
+    this.application = previous ? round.restartApplication(previous, false) : round.startApplication(name);
     this.infrastructure = infrastructureOf(round.testbed);
     this.infrastructure.setDrift(this.application, random.pick([-driftPpmMax, -driftPpmMax, 0, driftPpmMax]));
     const options = round.clientOptions(this.application);
@@ -272,6 +273,11 @@ export class Replica {
   /** Like {@link end}, which must still be awaited. */
   beginEnd(): void {
     this.ended ??= this.shutDown();
+  }
+
+  /** Resolves when an end that has begun is complete. */
+  async untilClosed(): Promise<void> {
+    await this.ended;
   }
 
   /** Calls the client's `close()`, from the work `caller` or from outside. */
