@@ -17,7 +17,7 @@ import {
   thresholds,
   usageOf,
 } from "@quorate/doctor";
-import { bytesText, shellWord } from "@quorate/foundation";
+import { bytesText, shellWord, spanText } from "@quorate/foundation";
 import type {
   ClusterView,
   EventView,
@@ -37,19 +37,6 @@ export type Verdict = { readonly level: Level; readonly title: string; readonly 
 
 /** A member's status that is older than this is stale. */
 export const freshMs = 5000;
-
-/** `0.4 ms`, `40 ms`, `1.5 s`, `12 min`, `3 h 5 min`, `4 days`. */
-export function spanText(ms: number): string {
-  if (ms < 10) return `${Number(ms.toFixed(1))} ms`;
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  if (ms < 10_000) return `${Number((ms / 1000).toFixed(1))} s`;
-  if (ms < 100_000) return `${Math.round(ms / 1000)} s`;
-  const minutes = Math.round(ms / 60_000);
-  if (minutes < 60) return `${minutes} min`;
-  if (minutes < 48 * 60)
-    return `${Math.floor(minutes / 60)} h${minutes % 60 === 0 ? "" : ` ${minutes % 60} min`}`;
-  return `${Math.floor(minutes / 60 / 24)} days`;
-}
 
 /** `512 B`, `1.5 MB`, `2 GB`, in powers of 1024. */
 export function sizeText(bytes: number): string {

@@ -19,7 +19,7 @@ export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.t
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison } from "./hash-comparison.ts";
 export { isoTimeRule, parseIsoTimeMs } from "./iso-time.ts";
-export { bytesText, median } from "./measurements.ts";
+export { bytesText, median, spanText } from "./measurements.ts";
 export { describeMiswrittenOption, findMiswriting } from "./miswritten.ts";
 export { nearest } from "./nearest.ts";
 export { isNoSpace, noSpaceText } from "./no-space.ts";

@@ -6,7 +6,7 @@
 import { completePrefix, defaultPrefix, escapeName, type Kind } from "@quorate/coordination/key-layout";
 import type { Machines } from "@quorate/coordination/machine-status";
 import { scheduleKeys } from "@quorate/coordination/schedule-state";
-import { spanText } from "../assessment.ts";
+import { spanText } from "@quorate/foundation";
 import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, editableText, endOfPrefix, keyText, toBase64 } from "./bytes.ts";
 import {

@@ -2,8 +2,8 @@
  * The entry point of the dashboard page: the header, the login form and the navigation between sections.
  */
 
-import { errorMessage } from "@quorate/foundation";
-import { judge, lacksQuorum, nameOf, spanText } from "../assessment.ts";
+import { errorMessage, spanText } from "@quorate/foundation";
+import { judge, lacksQuorum, nameOf } from "../assessment.ts";
 import { Actions } from "./actions.ts";
 import { addressOf, takePortToken } from "./api.ts";
 import { Coordination } from "./coordination.ts";

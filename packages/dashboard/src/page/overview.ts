@@ -3,6 +3,7 @@
  */
 
 import { isLagging } from "@quorate/doctor";
+import { spanText } from "@quorate/foundation";
 import {
   archiveOf,
   findingsOf,
@@ -16,7 +17,6 @@ import {
   listText,
   nameOf,
   sizeText,
-  spanText,
   takesPart,
 } from "../assessment.ts";
 import { mergeEvents } from "../event-history.ts";

@@ -3,7 +3,7 @@
  */
 
 import { usesZone } from "@quorate/coordination/schedule-changes";
-import { spanText } from "../assessment.ts";
+import { spanText } from "@quorate/foundation";
 import { nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";
 import { dayAndTimeText, levelSign, quiet } from "./formatting.ts";

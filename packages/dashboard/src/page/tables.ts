@@ -2,8 +2,9 @@
  * The sections that are loaded on demand: leases, services with their instances, and the membership history.
  */
 
+import { spanText } from "@quorate/foundation";
 import { roleKey } from "@quorate/registry";
-import { listText, spanText } from "../assessment.ts";
+import { listText } from "../assessment.ts";
 import type { ConfigurationView } from "../view.ts";
 import { type Api, ApiError } from "./api.ts";
 import { bytesOf, editableText, endOfPrefix, fromBase64, keyText, toBase64 } from "./bytes.ts";

@@ -3,7 +3,8 @@
  * at the same point in time.
  */
 
-import { nameOf, spanText } from "../assessment.ts";
+import { spanText } from "@quorate/foundation";
+import { nameOf } from "../assessment.ts";
 import {
   type LeaderPeriod,
   type Line,
