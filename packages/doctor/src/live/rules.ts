@@ -33,7 +33,7 @@ import { failingSchedules } from "./schedules.ts";
 import { fullVolumes } from "./volumes.ts";
 
 /** In the order in which findings of equal severity are shown. */
-const rules: readonly Rule[] = [
+const firstRules: readonly Rule[] = [
   noQuorum,
   expiredLeases,
   twoLeaders,
@@ -52,6 +52,10 @@ const rules: readonly Rule[] = [
   oneWayLinks,
   leaderlessMembers,
   lowResources,
+];
+
+/** These follow `firstRules`. All but `laggingMembers` need metrics, hashes or a TLS handshake, so the dashboard's page omits their code. */
+const furtherRules: readonly Rule[] = [
   heavyClients,
   slowDisks,
   slowLeaders,
@@ -62,10 +66,11 @@ const rules: readonly Rule[] = [
   stalledProcesses,
   lateArchive,
   failedBackups,
+  machineProblems,
+  failingSchedules,
+  splitVotes,
+  incomparableHashes,
 ];
-
-/** These follow `rules`, and find nothing without metrics or hashes. They are listed apart so that the dashboard's page omits their code. */
-const furtherRules: readonly Rule[] = [machineProblems, failingSchedules, splitVotes, incomparableHashes];
 
 /** The rules that status, member list and links decide alone. If one of them finds nothing, that problem does not exist now. */
 export const stateRules: ReadonlySet<string> = new Set([
@@ -130,7 +135,7 @@ export const examinedMetrics: readonly string[] = [
 
 /** Applies all rules. */
 export function applyRules(cluster: Cluster): readonly Finding[] {
-  return findingsOf(cluster, [...rules, ...furtherRules]);
+  return findingsOf(cluster, [...firstRules, ...furtherRules]);
 }
 
 /** A draft without members or evidence is no finding. */
@@ -153,10 +158,12 @@ export function checkReadings(readings: readonly Reading[], nowMs: number): read
   return applyRules(cluster).map((finding) => addressFinding(cluster, finding));
 }
 
-/** {@link checkReadings} for readings that have neither metrics nor hashes. */
+/** {@link checkReadings} for readings without metrics, hashes, clocks and certificates. */
 export function checkStatus(readings: readonly Reading[], nowMs: number): readonly Finding[] {
   const cluster = clusterOf(readings, readings.length, nowMs);
-  return findingsOf(cluster, rules).map((finding) => addressFinding(cluster, finding));
+  return findingsOf(cluster, [...firstRules, laggingMembers]).map((finding) =>
+    addressFinding(cluster, finding),
+  );
 }
 
 /** A response as it is shown. */
