@@ -187,6 +187,50 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateScheduleFails",schedule="invoices"}', value: 1 }
 
+  - name: schedules without a success, with an old and a new pause, and a member with old records
+    interval: 1m
+    input_series:
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="a"}', values: "1x30" }
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="b"}', values: "0x30" }
+      - { series: 'quorate_schedule_success_deadline_timestamp_seconds{job="app",cluster="c",instance="a",schedule="broken"}', values: "120x30" }
+      - { series: 'quorate_schedule_success_deadline_timestamp_seconds{job="app",cluster="c",instance="a",schedule="healthy"}', values: "120+60x30" }
+      - { series: 'quorate_schedule_success_deadline_timestamp_seconds{job="app",cluster="c",instance="b",schedule="healthy"}', values: "120x30" }
+      - { series: 'quorate_schedule_success_deadline_timestamp_seconds{job="app",cluster="c",instance="a",schedule="recovered"}', values: "120x9 3600x20" }
+      - { series: 'quorate_schedule_success_deadline_timestamp_seconds{job="app",cluster="c",instance="b",schedule="removed"}', values: "120x30" }
+      - { series: 'quorate_schedule_paused{job="app",cluster="c",instance="a",schedule="forgotten"}', values: "1x30" }
+      - { series: 'quorate_schedule_next_slot_timestamp_seconds{job="app",cluster="c",instance="a",schedule="forgotten"}', values: "-90000x30" }
+      - { series: 'quorate_schedule_paused{job="app",cluster="c",instance="a",schedule="recent"}', values: "1x30" }
+      - { series: 'quorate_schedule_next_slot_timestamp_seconds{job="app",cluster="c",instance="a",schedule="recent"}', values: "-3600x30" }
+      - { series: 'quorate_schedule_paused{job="app",cluster="c",instance="a",schedule="resumed"}', values: "0x30" }
+      - { series: 'quorate_schedule_next_slot_timestamp_seconds{job="app",cluster="c",instance="a",schedule="resumed"}', values: "-90000x30" }
+      - { series: 'quorate_schedule_paused{job="app",cluster="c",instance="b",schedule="resumed"}', values: "1x30" }
+      - { series: 'quorate_schedule_next_slot_timestamp_seconds{job="app",cluster="c",instance="b",schedule="resumed"}', values: "-90000x30" }
+    promql_expr_test:
+      - expr: 'count by (alertname, schedule) (ALERTS{alertstate="firing",alertname=~"QuorateSchedule.*"})'
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="QuorateScheduleNoSuccess",schedule="broken"}', value: 1 }
+          - { labels: '{alertname="QuorateSchedulePaused",schedule="forgotten"}', value: 1 }
+
+  - name: long holds with and without a waiter on another replica, and a lost hold
+    interval: 1m
+    input_series:
+      - { series: 'quorate_lock_oldest_hold_seconds{job="app",cluster="c",instance="a",kind="mutex"}', values: "0+60x30" }
+      - { series: 'quorate_lock_oldest_wait_seconds{job="app",cluster="c",instance="b",kind="mutex"}', values: "0+60x30" }
+      - { series: 'quorate_lock_oldest_hold_seconds{job="app",cluster="c",instance="a",kind="semaphore"}', values: "0+60x30" }
+      - { series: 'quorate_lock_oldest_wait_seconds{job="app",cluster="c",instance="b",kind="semaphore"}', values: "2x30" }
+      - { series: 'quorate_lock_oldest_hold_seconds{job="app",cluster="c",instance="a",kind="singleton"}', values: "0+60x30" }
+      - { series: 'quorate_lock_oldest_wait_seconds{job="app",cluster="c",instance="b",kind="singleton"}', values: "0+60x30" }
+      - { series: 'quorate_lock_lost_total{job="app",cluster="c",instance="a",kind="lock"}', values: "0x14 1x15" }
+      - { series: 'quorate_lock_lost_total{job="app",cluster="c",instance="a",kind="mutex"}', values: "3x30" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: [] }
+      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateLockHeldLong",kind="mutex"}', value: 1 }
+          - { labels: '{alertname="QuorateHoldsLost",kind="lock"}', value: 1 }
+
   - name: machines with a stopped replica, a large state, three deploys and the former format, and a member with old data
     interval: 1m
     input_series:

@@ -245,6 +245,45 @@ groups:
           summary: "The schedule {{ $labels.schedule }} is failing: its latest run or half of its last ten did not succeed, a run is stuck, or no replica has the job."
           description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
+      - alert: QuorateScheduleNoSuccess
+        # A member without a leader may have an old record.
+        expr: |
+          time() - max by (job, cluster, schedule) (quorate_schedule_success_deadline_timestamp_seconds
+            and on (job, instance) etcd_server_has_leader == 1) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} has not succeeded for two of its slots."
+          description: "Its runs fail or hang, or no replica has the job. `quorate schedule list` shows which, and the last success. If the job was removed on purpose, run `quorate schedule remove NAME`."
+
+      - alert: QuorateSchedulePaused
+        expr: |
+          time() - max by (job, cluster, schedule) (quorate_schedule_next_slot_timestamp_seconds
+            and quorate_schedule_paused == 1 and on (job, instance) etcd_server_has_leader == 1) > 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} is paused, and has had a slot due for {{ $value | humanizeDuration }}."
+          description: "If the pause was forgotten, run `quorate schedule resume NAME`. For a job that should run only on request, run `quorate schedule reschedule NAME @manual` first."
+
+      - alert: QuorateLockHeldLong
+        # Elections and singletons are meant to be held for long.
+        expr: |
+          max by (job, cluster, kind) (quorate_lock_oldest_hold_seconds{kind=~"mutex|semaphore|lock"}) > 900
+            and max by (job, cluster, kind) (quorate_lock_oldest_wait_seconds) > 300
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.kind }} has been held for {{ $value | humanizeDuration }}, and a request for one has waited for over 5 minutes."
+          description: "The holder's work may hang, or may have missed its release. `quorate holders` shows each name, its holder and its waiters."
+
+      - alert: QuorateHoldsLost
+        expr: increase(quorate_lock_lost_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has lost a hold of the kind {{ $labels.kind }}, so two holders may have run at once."
+          description: "The replica blocked its event loop or lost contact for longer than ttlSeconds, or somebody released the hold by force. Check the work that the hold protected, and run: quorate doctor --endpoints {{ $labels.instance }}"
+
       - alert: QuorateMachineStopped
         # A member without a leader may report a problem that is over. Only release 0.7.0 reports `disputed`.
         expr: |

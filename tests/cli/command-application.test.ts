@@ -65,13 +65,45 @@ suite("schedule", { timeout: 60_000 }, () => {
     await run("schedule", "run", "a/b", "--prefix=/shop");
     await until(async () => (await list())[0]?.runs[0]?.status === "failed");
     const { stdout } = await run("schedule", "list", "--prefix=/shop");
-    assert.match(stdout, /^a\/b +0 0 1 1 \* UTC +paused +failed +1 of 1 +no \\u001b\[31mmail$/m);
+    assert.match(
+      stdout,
+      /^a\/b +0 0 1 1 \* UTC +paused +failed +[\d.]+ m?s +- +1 of 1 +no \\u001b\[31mmail$/m,
+    );
     await run("schedule", "resume", "a/b", "--prefix=/shop");
     assert.equal((await schedule.status()).isPaused, false);
     await schedule.stop();
     assert.match(
       (await run("schedule", "run", "a/b", "--prefix=/shop")).stderr,
       /no running replica has the job/,
+    );
+  });
+
+  test("shows each run's duration, and the last success", async (context) => {
+    const { cluster, run } = await alone(context);
+    const past = (slot: number, status: string, tookMs: number) => ({
+      ...{ slot, attempt: 1, replica: "web", status, detail: "" },
+      ...{ startedAt: slot, endedAt: slot + tookMs },
+    });
+    const history = [
+      past(900_000, "failed", 1_500),
+      past(600_000, "lost", 9_000),
+      past(0, "succeeded", 180_000),
+    ];
+    const record = { version: 1, cron: "@manual", timezone: "UTC", cursor: 900_000, next: null, active: [] };
+    await cluster.put("/quorate/schedule/mail/state", JSON.stringify({ ...record, history }));
+    assert.match(
+      (await run("schedule", "list", "mail")).stdout,
+      /failed +1\.5 s\n.*lost +-\n.*succeeded +3 min\n/,
+    );
+    assert.match((await run("schedule", "list")).stdout, /failed +1\.5 s +\d+ days ago +2 of 3/);
+    const [row] = JSON.parse((await run("schedule", "list", "-w=json")).stdout) as {
+      lastSuccess: string;
+      runs: { durationMs: number | null }[];
+    }[];
+    assert.equal(row?.lastSuccess, "1970-01-01T00:03:00.000Z");
+    assert.deepEqual(
+      row.runs.map(({ durationMs }) => durationMs),
+      [1_500, null, 180_000],
     );
   });
 
@@ -213,7 +245,9 @@ suite("schedule", { timeout: 60_000 }, () => {
     assert.match((await run("schedule", "run", "digest/7")).stderr, /no running replica has the job/);
     cluster.schedules.handle(handler, ({ argument }) => argument, { keepResult: true });
     await until(async () =>
-      (await run("schedule", "list", "digest/7")).stdout.includes('succeeded  result: {"to":"a\\u009b"}'),
+      /succeeded +[\d.]+ m?s +result: \{"to":"a\\u009b"\}/.test(
+        (await run("schedule", "list", "digest/7")).stdout,
+      ),
     );
     assert.match(
       (await run("schedule", "list")).stdout,
@@ -263,12 +297,62 @@ test("holders lists each singleton, permit, election and lock once, with its hol
   assert.equal(rows[3]?.["fencingToken"], lock.fencingToken);
 });
 
+test("holders tells a grant from a request, and a mutex from a semaphore", {
+  timeout: 60_000,
+}, async (context) => {
+  const { cluster, run } = await alone(context);
+  type Row = {
+    name: string;
+    kind: string;
+    isMutex: boolean;
+    grantedAt: string | null;
+    requestedAt: string | null;
+  };
+  const rowOf = async (name: string): Promise<Row> =>
+    (JSON.parse((await run("holders", "-w=json")).stdout) as Row[]).find((row) => row.name === name) ??
+    assert.fail(name);
+  const cart = cluster.mutex("cart");
+  await cluster.put("/quorate/singleton/consumer/1", '{"replica":"former"}');
+  await cluster.put("/quorate/semaphore/old/1", '{"replica":"former","weight":1,"limit":1}');
+  await cluster.semaphore("single", { limit: 1 }).acquire();
+  const first = await cart.acquire();
+  const owned = cart.acquire({ owner: "checkout", holdMs: 60_000 });
+  cluster.singleton("consumer", () => undefined);
+  await until(async () => /consumer +former +1 +unknown[^]*cart +app +1/.test((await run("holders")).stdout));
+  assert.match(
+    (await run("holders")).stdout,
+    /^mutex +cart +app +1 +at most [\d.]+ m?s ago .*\nmutex +old +former +0 +unknown .*\nsemaphore +single +app/m,
+  );
+  const { kind, isMutex, grantedAt } = await rowOf("cart");
+  assert.deepEqual([kind, isMutex, grantedAt], ["semaphore", true, null]);
+
+  const freed = new Date().toISOString();
+  await first.release();
+  await cluster.delete("/quorate/singleton/consumer/1");
+  await owned;
+  const granted = (await rowOf("cart")).grantedAt ?? "";
+  assert.ok(granted >= freed, granted);
+  await until(async () => ((await rowOf("consumer")).grantedAt ?? "") >= freed);
+  await cart.extend({ owner: "checkout", holdMs: 120_000 });
+  await cart.acquire({ owner: "checkout", holdMs: 180_000 });
+  assert.equal((await rowOf("cart")).grantedAt, granted);
+
+  // The member may take its first sample of the revision only now.
+  await until(async () => {
+    await using _ = await cluster.lock("order");
+    const locked = new Date().toISOString();
+    const { requestedAt } = await rowOf("order");
+    assert.ok((requestedAt ?? "") <= locked);
+    return requestedAt !== null;
+  });
+});
+
 test("holders names the owner of a mutex, and revoking its lease frees it", {
   timeout: 60_000,
 }, async (context) => {
   const { cluster, run } = await alone(context);
   await cluster.mutex("cart/1").acquire({ owner: "checkout-7", holdMs: Number.POSITIVE_INFINITY });
-  assert.match((await run("holders")).stdout, /^semaphore +cart\/1 +owner checkout-7 +0/m);
+  assert.match((await run("holders")).stdout, /^mutex +cart\/1 +owner checkout-7 +0 +[\d.]+ m?s ago/m);
   const [row] = JSON.parse((await run("holders", "-w=json")).stdout) as Record<string, string>[];
   assert.deepEqual([row?.["holder"], row?.["owner"]], ["app", "checkout-7"]);
   await run("lease", "revoke", row?.["lease"] ?? "");

@@ -21,6 +21,13 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
   quorate_client_memory_bytes: "client",
   quorate_client_rejections_per_second: "client",
   quorate_client_work_per_second: "client",
+  quorate_lock_holds: "kind",
+  quorate_lock_lost_total: "kind",
+  quorate_lock_oldest_hold_seconds: "kind",
+  quorate_lock_oldest_wait_seconds: "kind",
+  quorate_lock_rejections_total: "kind",
+  quorate_lock_wait_seconds: "kind",
+  quorate_lock_waiters: "kind",
   quorate_machine_failing_tasks: "machine,kind",
   quorate_machine_log_batches: "machine",
   quorate_machine_overdue_tasks: "machine,kind",
@@ -34,15 +41,21 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
   quorate_peer_departed: "peer",
   quorate_peer_replication_lag_entries: "To",
   quorate_peer_round_trip_seconds: "To",
+  quorate_rate_limit_rejections_total: "name",
   quorate_schedule_failing: "schedule",
+  quorate_schedule_last_success_timestamp_seconds: "schedule",
   quorate_schedule_lateness_seconds: "schedule",
+  quorate_schedule_next_slot_timestamp_seconds: "schedule",
+  quorate_schedule_paused: "schedule",
   quorate_schedule_runs_total: "schedule,status",
+  quorate_schedule_success_deadline_timestamp_seconds: "schedule",
   quorate_votes_refused_total: "candidate,reason",
 };
 
 /** A metric stands under the first heading that matches its name. */
 const sections: readonly (readonly [heading: string, names: RegExp])[] = [
   ["Scheduled jobs", /^quorate_schedule_/],
+  ["Locks and rate limits", /^quorate_(?:lock|rate_limit)_/],
   ["State machines", /^quorate_machine_/],
   [
     "Leader and elections",

@@ -106,7 +106,7 @@ test("the advice for replicas of join() names a replica that responds", {
     ["schedule list report --endpoints REPLICA", "schedule pause report --endpoints REPLICA"],
   );
   const { stdout } = await runCommand(steps[0]?.split(" ") ?? []);
-  assert.match(stdout, /failed +query failed:\n {6}no \\u001b\[31mtable\n/);
+  assert.match(stdout, /failed +[\d.]+ m?s +query failed:\n {6}no \\u001b\[31mtable\n/);
   assert.doesNotMatch((await runCommand(["doctor", endpoints])).stdout, / 3\.\d+\.\d+$/m);
 
   replicas[2]?.destroy();

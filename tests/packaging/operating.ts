@@ -92,7 +92,7 @@ export function describeOperating(
       1,
     );
     await next(/^report .* cannot send the report: connect ECONNREFUSED$/m);
-    await next(/ app-\d+-0 +failed +cannot send the report: connect ECONNREFUSED$/m);
+    await next(/ app-\d+-0 +failed +[\d.]+ m?s +cannot send the report: connect ECONNREFUSED$/m);
     await next(/^Paused report$/m);
     writeFileSync(join(cwd, "repaired"), "");
     await next(/^One replica will run report$/m);

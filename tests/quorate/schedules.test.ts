@@ -33,6 +33,46 @@ test("/metrics counts the runs of the member's process and of those that share i
   assert.deepEqual(seen, ['good "one"']);
 });
 
+test("/metrics has a schedule's last success and its pause after a restart and ten failures", {
+  timeout: 60_000,
+}, async (context) => {
+  const settings = {
+    ...options,
+    dataDir: scratch(context),
+    clientPort: 0,
+    coordination: { prefix: "/shop" },
+  };
+  const first = await join(settings);
+  let runs = 0;
+  const job = (): unknown => ++runs > 1 && assert.fail();
+  const schedule = first.schedule("a/b", yearly, job, { onError() {} });
+  for (let count = 1; count <= 11; count++) {
+    const slot = (await schedule.runNow()).getTime();
+    await until(async () =>
+      (await schedule.status()).runs.some((run) => run.slot.getTime() === slot && run.endedAt),
+    );
+  }
+  const { runs: history, lastSuccess } = await first.schedules.get("a/b").status();
+  assert.deepEqual(new Set(history.map(({ status }) => status)), new Set(["failed"]));
+  assert.ok(lastSuccess !== null);
+  const gauge = async (url: string | undefined, name: string): Promise<number> => {
+    const text = await (await fetch(`${url}/metrics`)).text();
+    return Number(new RegExp(`^quorate_schedule_${name}\\{schedule="a/b"\\} (.+)`, "m").exec(text)?.[1]);
+  };
+  const slotOf = (years: number): number => Date.UTC(lastSuccess.getUTCFullYear() + years, 0, 1, 2) / 1_000;
+  assert.equal(await gauge(first.urls[0], "success_deadline_timestamp_seconds"), slotOf(2));
+  assert.equal(await gauge(first.urls[0], "paused"), 0);
+  await schedule.pause();
+  await first.close();
+
+  await using again = await join(settings);
+  const [url] = again.urls;
+  assert.equal(await gauge(url, "last_success_timestamp_seconds"), lastSuccess.getTime() / 1_000);
+  assert.equal(await gauge(url, "paused"), 1);
+  assert.equal(await gauge(url, "next_slot_timestamp_seconds"), slotOf(1));
+  assert.equal(await gauge(url, "success_deadline_timestamp_seconds"), Number.NaN);
+});
+
 test("a job that awaits close() is recorded as succeeded before the member stops", {
   timeout: 60_000,
 }, async (context) => {

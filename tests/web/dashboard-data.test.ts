@@ -489,26 +489,35 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       const permit = await one.semaphore("exports", { limit: 3 }).acquire({ weight: 2 });
       const waiting = two.semaphore("exports", { limit: 3 }).acquire({ weight: 2 });
       await sees("Singletons", new RegExp(`queue/50%\\s+web-1\\s+${fencingToken}\\s+<b>web-2</b>`));
-      await sees("Semaphores", /exports\s+2 of 3\s+web-1 2 permits\s+<b>web-2<\/b> 2 permits/);
+      await sees(
+        "Semaphores",
+        /exports\s+2 of 3\s+web-1 2 permits\s+since [\d:]+ or later \(at most .*\)\s+<b>web-2<\/b> 2 permits/,
+      );
       await first.stop();
       await permit.release();
       const next = await waiting;
       next.signal.addEventListener("abort", () => void next.release());
-      await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none/);
-      await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+none/);
+      await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none\s+[\d:]+ \(\d/);
+      await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+since .*\s+none/);
     });
 
-    await context.test("lists a mutex as a lock, with its fencing token", async () => {
+    await context.test("lists a mutex with its fencing token, and since when it is held", async () => {
       const owned = await one.mutex("cart").acquire({ owner: "checkout-7", holdMs: 600_000 });
       const permit = await one.mutex("invoices").acquire();
       const waiting = two.mutex("invoices").acquire();
-      await sees("Locks", new RegExp(`cart\\s+owner checkout-7\\s+${owned.fencingToken}\\s+none`));
-      await sees("Locks", new RegExp(`invoices\\s+web-1\\s+${permit.fencingToken}\\s+<b>web-2</b>`));
+      await sees(
+        "Mutexes",
+        new RegExp(`cart\\s+owner checkout-7\\s+${owned.fencingToken}\\s+none\\s+[\\d:]+ \\(\\d`),
+      );
+      await sees(
+        "Mutexes",
+        new RegExp(`invoices\\s+web-1\\s+${permit.fencingToken}\\s+<b>web-2</b>\\s+[\\d:]+ or later`),
+      );
       assert.doesNotMatch(await sees("Semaphores", /exports/), /cart|invoices/);
       await permit.release();
       await (await waiting).release();
       await one.mutex("cart").forceRelease();
-      await sees("Locks", /None found/);
+      await sees("Mutexes", /None under/);
     });
 
     await context.test("shows the next, active and last runs of schedules", async () => {
@@ -542,13 +551,13 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       const text = await sees(
         "Locks",
         new RegExp(
-          `orders/<i>7</i>\\s+lease \\w+\\s+${lock.fencingToken}\\s+1 client\\s+primary\\s+<b>db-2</b>`,
+          `orders/<i>7</i>\\s+lease \\w+\\s+${lock.fencingToken}\\s+1 client\\s+.+\\s+primary\\s+<b>db-2</b>`,
         ),
       );
       assert.doesNotMatch(text, /singleton|semaphore|schedule|rate-limit/);
       await lock.release();
       await (await waiting).release();
-      await sees("Locks", /Waiting\s+primary/);
+      await sees("Locks", /Held since\s+primary/);
     });
 
     await context.test(
@@ -620,7 +629,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await browser.sees(/coordination\.prefix/);
       await browser.type("[name=prefix]", "x/");
       await browser.press(/^Show$/);
-      await sees("Singletons", /long\s+oldest[^]*and 592 more\s+next\s+\(unknown\)/);
+      await sees("Singletons", /long\s+oldest[^]*and 592 more\s+an unknown time\s+next\s+\(unknown\)/);
       await sees("Schedules", /later\s+The record is damaged[^]*odd[^]*overdue[^]*lost/);
       assert.equal(await browser.evaluate("document.querySelector('iframe')"), null);
     });

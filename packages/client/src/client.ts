@@ -132,6 +132,7 @@ export class Client implements AsyncDisposable {
       watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
       taskBudget: this.coordinator.budget,
+      meterOf: () => this.coordinator.meterOf(),
       beforeClose: (stop) =>
         this.coordinator.shutdown.add("permits", { subject: "a request for a lock", stop }),
     };

@@ -12,6 +12,7 @@ import { hasFakeDate } from "@quorate/etcd-client/fake-timers";
 import { HeapBudget, simulatedPool, threadPool } from "@quorate/etcd-client/heap-budget";
 import { LeaseHub } from "@quorate/etcd-client/lease";
 import { LeasePool } from "@quorate/etcd-client/lease-pool";
+import type { LockMeter } from "@quorate/etcd-client/lock-meter";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { WatchHub } from "@quorate/etcd-client/watch-hub";
 import { type FullClock, isError } from "@quorate/foundation";
@@ -28,6 +29,12 @@ import { Shutdown } from "./shutdown.ts";
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
 
+/** Counts what a client's locks and rate limits do. */
+export type Meter = LockMeter & {
+  /** The rate limit with this name has not allowed a request. */
+  limit(name: string): void;
+};
+
 /** How `join()` follows the background work of its client. */
 export type Observer = {
   /** Called for an error that no listener takes. */
@@ -38,6 +45,7 @@ export type Observer = {
   readonly onScheduleHealth: (name: string, isFailing: boolean) => void;
   /** Called, in place of a process warning, when a close has been waiting for some seconds. */
   readonly onCloseWaits: (text: string) => void;
+  readonly meter?: Meter;
 };
 
 /** `current`: all members are running, and none has release 0.7.0. `mixed`: one has it, or had it when it stopped. */
@@ -133,6 +141,10 @@ export class Coordinator {
   /** Whether no response has said if the store was restored. etcd never does. */
   get hidesRestores(): boolean {
     return this.caller.lostUntilMs === 0;
+  }
+
+  meterOf(): Meter | undefined {
+    return this.observer?.meter;
   }
 
   /** Milliseconds since 1970. */

@@ -66,3 +66,8 @@ export function busyError(text: string): ClientError {
 export function stoppedError(subject: string): ClientError {
   return new ClientError("closed", `${subject} was stopped`);
 }
+
+/** Whether a request was rejected because others hold what it wants, or because its client has too many. */
+export function isBusy(error: unknown): boolean {
+  return error instanceof ClientError && error.code === "busy";
+}

@@ -31,6 +31,12 @@ export type SemaphoreRequest = {
   readonly owner?: string;
 };
 
+/**
+ * When a hold began, in milliseconds since 1970 by its writer's clock. A process's permit costs no write at its grant, so its key has only
+ * the time of the request, which is no later. Migration: release 0.7.0 stores neither time.
+ */
+export type HoldTimes = { readonly grantedAtMs: number | null; readonly requestedAtMs: number | null };
+
 /** The default of `coordination.prefix`. */
 export const defaultPrefix = "/quorate/";
 
@@ -84,6 +90,22 @@ export function readCounterKey(rest: string): { startMs: number; lengthMs: numbe
 export function readReplica(entry: QueueEntry): string {
   const { replica } = fieldsOf(entry);
   return typeof replica === "string" ? replica : "";
+}
+
+/** The times in a key of a singleton or a semaphore. */
+export function readHoldTimes(entry: QueueEntry): HoldTimes {
+  const { grantedAt, requestedAt } = fieldsOf(entry);
+  return { grantedAtMs: timeOf(grantedAt), requestedAtMs: timeOf(requestedAt) };
+}
+
+/** Null for anything but a time in the range of `Date`, because formatting it would throw. */
+export function timeOf(value: unknown): number | null {
+  return typeof value === "number" && !Number.isNaN(new Date(value).getTime()) ? value : null;
+}
+
+/** Whether a semaphore's key is a mutex's. Migration: release 0.7.0 does not mark a semaphore with a limit of 1, so it counts as one. */
+export function isMutexKey(entry: QueueEntry): boolean {
+  return readRequest(entry).limit === 1 && fieldsOf(entry)["kind"] !== "semaphore";
 }
 
 /** The requests of a semaphore's keys at one revision, oldest first. */

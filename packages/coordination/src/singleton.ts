@@ -10,11 +10,13 @@ import { canceledError } from "@quorate/etcd-client/endpoint";
 import { ClientError, closedError } from "@quorate/etcd-client/error";
 import { waitClock } from "@quorate/etcd-client/fake-timers";
 import { releaseTimeoutMs } from "@quorate/etcd-client/lease";
+import { op } from "@quorate/etcd-client/operation";
 import type { HeldPosition, QueuePosition } from "@quorate/etcd-client/position";
 import { acquireFirstPosition } from "@quorate/etcd-client/queue";
 import { bytesPerCharacter, placeBytes, taskBytes } from "@quorate/etcd-client/queue-charge";
 import type { QueueKey } from "@quorate/etcd-client/queue-key";
 import { patienceMs } from "@quorate/etcd-client/running-work";
+import { beginTxn, compare } from "@quorate/etcd-client/txn";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { aborted, backoffMs, pause } from "@quorate/foundation";
 import { beginTrace } from "@quorate/foundation/operation-trace";
@@ -251,11 +253,11 @@ export class Singleton implements AsyncDisposable {
   /** Resolves to null when stopped. */
   private async acquire(signal: AbortSignal): Promise<HeldPosition | null> {
     const { coordinator } = this;
-    const value = JSON.stringify({ replica: coordinator.replica });
     let reported = "";
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const { ttlSeconds } = this.settings;
+        const value = JSON.stringify({ replica: coordinator.replica, requestedAt: coordinator.wallMs() });
         const onKey = (key: QueueKey): void => void (this.candidate = key);
         return await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal }, onKey);
       } catch (cause) {
@@ -279,6 +281,7 @@ export class Singleton implements AsyncDisposable {
     let hasFailed = false;
     this.position = position;
     queueKey.isScoped = true;
+    if (queueKey.queueLength > 1) this.recordTakeover(queueKey);
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
     const { work } = this.coordinator.shutdown;
     const traced = beginTrace("run", { kind: "singleton", name: this.name }, () =>
@@ -303,6 +306,16 @@ export class Singleton implements AsyncDisposable {
     if (await this.awaitEnd(finished, stopped))
       await leave({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
     return hasFailed;
+  }
+
+  /** A candidate can wait for days, so its request says little about its hold. After a failure, the key keeps the time of the request. */
+  private recordTakeover({ key, createRevision, lease }: QueueKey): void {
+    const { caller, replica } = this.coordinator;
+    beginTxn(caller)
+      .if(compare.createRevision(key).equals(createRevision))
+      .do(op.put(key, JSON.stringify({ replica, grantedAt: this.coordinator.wallMs() }), { lease }))
+      .commit({ repeatable: true })
+      .catch(() => undefined);
   }
 
   /** One process never runs the task twice at once, so only a stop gives up waiting for it. Resolves to whether to hand over. */

@@ -9,6 +9,7 @@ import type { CallReceiver, CallWire } from "@quorate/rpc";
 import type { Callers } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StoreServer } from "./assembly/store-server.ts";
+import type { LockMetrics } from "./metrics/lock-metrics.ts";
 import type { ScheduleMetrics } from "./metrics/schedule-metrics.ts";
 
 /** One running server. */
@@ -34,6 +35,11 @@ export class Server {
   /** The metrics of the schedules of `join()`. @internal */
   get schedules(): ScheduleMetrics {
     return this.deps.schedules;
+  }
+
+  /** The metrics of the locks and rate limits of `join()`. @internal */
+  get locks(): LockMetrics {
+    return this.deps.locks;
   }
 
   /** The memory budget that all front ends share. @internal */
@@ -119,6 +125,7 @@ export class Server {
 type ServerDeps = StoreServer & {
   readonly registry: RegistryApi;
   readonly schedules: ScheduleMetrics;
+  readonly locks: LockMetrics;
   /** Consul's API and DNS, if they are enabled. */
   readonly consul: { stop(): Promise<void> } | null;
 };

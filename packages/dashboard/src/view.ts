@@ -223,7 +223,17 @@ export type LockKeysView = {
   readonly keys: readonly string[];
   /** False if the search has stopped at a limit, so that locks, and even the holder of a listed one, may be missing. */
   readonly isComplete: boolean;
+  /** Oldest first. Migration: release 0.7.0 sends none. */
+  readonly revisionTimes?: readonly RevisionTime[];
 };
+
+/** A revision, and a time at which the member's store had no later one. @internal */
+export type RevisionTime = readonly [revision: number, atMs: number];
+
+/** A time shortly before a key was created; null if that was before the member's start. @internal */
+export function createdAfterMs({ revisionTimes }: LockKeysView, createRevision: number): number | null {
+  return revisionTimes?.findLast(([revision]) => revision < createRevision)?.[1] ?? null;
+}
 
 /** The request header with the token of `quorate dashboard`. `authorization` is taken by the cluster's own login. */
 export const portTokenHeader = "quorate-dashboard-token";

@@ -10,7 +10,7 @@ import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { taskBytes } from "@quorate/etcd-client/queue-charge";
 import { watchAfterMs } from "@quorate/etcd-client/queue-key";
 import { compare } from "@quorate/etcd-client/txn";
-import { busyError, explain } from "../errors.ts";
+import { busyError, explain, isBusy } from "../errors.ts";
 import { readRequest } from "../key-layout.ts";
 import type { Fence } from "./multi-permit.ts";
 import { isTaken, leftMs, type NameList, refusal, TakenNames, type Wait } from "./name-list.ts";
@@ -41,6 +41,9 @@ export class OwnerLock {
     coordinator.budget.take(bytes, subject);
     try {
       return await this.contend(holdMs, isReentrant, wait);
+    } catch (error) {
+      if (isBusy(error)) coordinator.meterOf()?.reject("mutex");
+      throw error;
     } finally {
       coordinator.budget.add(-bytes);
     }

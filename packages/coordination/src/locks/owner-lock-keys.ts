@@ -7,7 +7,7 @@
  *
  * 1. Every write and every release compares the key's modification revision, so a late or repeated request changes nothing.
  * 2. A lease has no other key, and a write that moves the end has a new lease. Revoking a former lease therefore ends no hold.
- * 3. No wall clock is read. A lease counts whole seconds, so the writer of a brief lock revokes the lease when the time is over.
+ * 3. No wall clock decides anything. A lease counts whole seconds, so the writer of a brief lock revokes the lease when the time is over.
  * 4. Only an extension can shorten a lock. The stored `holdMs` is never below the time that is left. A lock is brief only if that value is.
  */
 
@@ -23,7 +23,7 @@ import { beginTxn, compare } from "@quorate/etcd-client/txn";
 import { createSystemClock, systemClock } from "@quorate/foundation/system-clock";
 import { type Coordinator, trustedTtlShare } from "../coordinator.ts";
 import { explain } from "../errors.ts";
-import { readRequest, unescapeName } from "../key-layout.ts";
+import { readHoldTimes, readRequest, unescapeName } from "../key-layout.ts";
 
 /** A mutex that is held for an owner. */
 export type MutexOwner = { readonly name: string; readonly owner: string; readonly fencingToken: number };
@@ -92,10 +92,12 @@ export async function writeLocks(
     discardNew();
     throw error;
   });
-  const put = (term: Term) =>
-    op.put(term.key.key, JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs: term.holdMs }), {
-      lease: term.lease,
-    });
+  const put = (term: Term) => {
+    const { key, lease } = term;
+    const grantedAt = readRequest(key).isOwned ? readHoldTimes(key).grantedAtMs : coordinator.wallMs();
+    const value = { replica, weight: 1, limit: 1, owner, holdMs: term.holdMs, grantedAt };
+    return op.put(key.key, JSON.stringify(value), { lease });
+  };
   const endMs = clock.now() + holdMs;
   const result = await beginTxn(caller)
     .if(...keys.map(({ key, modRevision }) => compare.modRevision(key).equals(modRevision)))

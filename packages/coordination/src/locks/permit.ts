@@ -10,7 +10,7 @@ import { range } from "@quorate/etcd-client/kv";
 import type { WaitQueue } from "@quorate/etcd-client/open-waits";
 import type { QueueKey } from "@quorate/etcd-client/queue-key";
 import type { Coordinator } from "../coordinator.ts";
-import { busyError, explain, lostError } from "../errors.ts";
+import { busyError, explain, isBusy, lostError } from "../errors.ts";
 import { createHold, type Hold } from "../hold.ts";
 import { readRequests } from "../key-layout.ts";
 import type { Scope, Taken } from "./scoped-work.ts";
@@ -50,6 +50,7 @@ export class PermitSource implements WaitQueue {
   readonly prefix: string;
   readonly subject: string;
   private readonly coordinator: Coordinator;
+  private readonly kind: PermitSettings["kind"];
   private readonly limit: number;
   private readonly ttlSeconds: number;
 
@@ -58,6 +59,7 @@ export class PermitSource implements WaitQueue {
     this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
     this.subject = `${kind} "${name}"`;
     this.coordinator = coordinator;
+    this.kind = kind;
     this.limit = limit;
     this.ttlSeconds = ttlSeconds;
   }
@@ -75,7 +77,7 @@ export class PermitSource implements WaitQueue {
   /** Waits for permits. `scope` is null if the program releases them. Throws as `Semaphore.acquire` does. */
   async take(options: AcquireOptions, scope: Scope | null, owner?: string): Promise<Taken<Permit>> {
     checkOptions("acquire", options, acquireOptionNames);
-    const { coordinator, limit } = this;
+    const { coordinator, kind, limit } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
     const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
     checkSignal(signal);
@@ -97,10 +99,11 @@ export class PermitSource implements WaitQueue {
       shutdown.waits.delete(wait);
     };
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
+    const metered = coordinator.meterOf()?.begin(kind);
     try {
       const queue = SemaphoreQueue.open(coordinator, this.prefix);
       const queueKey = await queue.local.acquire({
-        recipe: queue.recipeFor({ weight, limit, ttlSeconds: this.ttlSeconds, owner }),
+        recipe: queue.recipeFor({ kind, weight, limit, ttlSeconds: this.ttlSeconds, owner }),
         weight,
         limit,
         waitMs,
@@ -109,7 +112,9 @@ export class PermitSource implements WaitQueue {
         cancellation: canceled,
         hasSignal: Boolean(signal),
       });
+      metered?.grant();
       const permit = this.permitOf(queueKey, weight, canceled, () => {
+        metered?.end(queueKey.isLost);
         remove();
         released.resolve();
       });
@@ -120,6 +125,9 @@ export class PermitSource implements WaitQueue {
       queueKey.isScoped = scope !== null;
       return { permit, lateLoss: () => this.lateLoss(queueKey) };
     } catch (cause) {
+      metered?.end(false);
+      // An owner's call decides for itself whether it has failed.
+      if (owner === undefined && isBusy(cause)) coordinator.meterOf()?.reject(kind);
       acquired.resolve(null);
       remove();
       throw canceled.reason ?? explain(cause, this.subject);

@@ -31,6 +31,7 @@ const keysWithoutMirrorMax = 16;
 
 /** What a key asks for. */
 type Demand = {
+  readonly kind: "semaphore" | "mutex";
   readonly weight: number;
   readonly limit: number;
   readonly ttlSeconds: number;
@@ -87,7 +88,7 @@ export class SemaphoreQueue {
   /** The recipe of a request. Equal requests in a row share one, which keeps a long queue small. */
   recipeFor(demand: Demand): Recipe {
     const { caller } = this.coordinator;
-    const id = `${demand.weight} ${demand.limit} ${demand.ttlSeconds} ${demand.owner ?? ""}`;
+    const id = `${demand.kind} ${demand.weight} ${demand.limit} ${demand.ttlSeconds} ${demand.owner ?? ""}`;
     if (this.latestRecipe?.id === id) return this.latestRecipe;
     this.latestRecipe = {
       caller,
@@ -180,7 +181,7 @@ export class SemaphoreQueue {
   /** A try that would not fit is refused without a key, which would turn other tries away. */
   private async put(
     queueKey: QueueKey,
-    { weight, limit, owner }: Demand,
+    { kind, weight, limit, owner }: Demand,
     isTry: boolean,
     limits: Limits,
   ): ReturnType<Recipe["put"]> {
@@ -194,9 +195,13 @@ export class SemaphoreQueue {
       if (!hasRoom(this.mirror.values(), weight, limit)) return "refused";
     }
     const read = op.range(isLong ? { key } : { prefix });
+    // Any other limit shows that this is no mutex.
+    const mark = kind === "semaphore" && limit === 1 ? kind : undefined;
+    const requestedAt = this.coordinator.wallMs();
+    const value = JSON.stringify({ replica, weight, limit, owner, kind: mark, requestedAt });
     const txn = beginTxn(caller)
       .if(compare.missing(key))
-      .do(read, op.put(key, JSON.stringify({ replica, weight, limit, owner }), { lease }))
+      .do(read, op.put(key, value, { lease }))
       .else(read);
     const hadRoom = compare.createRevision({ prefix }).lessThan(this.roomAt + 1);
     for (let next = !isLong && isTry ? txn.if(hadRoom) : txn; ; next = txn) {

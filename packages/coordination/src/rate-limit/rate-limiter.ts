@@ -99,13 +99,12 @@ export class RateLimiter {
     // Otherwise each rejected request would take a credit here, and return it.
     for (const other of this.pool.isWatching ? this.otherPools() : noPools) {
       const rejection = other.knownRejection(stored, cost);
-      if (rejection !== null) return rejection;
+      if (rejection !== null) return this.counted(rejection);
     }
     const decision = this.pool.consume(stored, cost);
     const result = decision instanceof Promise ? await decision : decision;
-    return result.isAllowed && this.registry.others.length > 0
-      ? this.consumeOthers(stored, cost, result)
-      : result;
+    const hasOthers = result.isAllowed && this.registry.others.length > 0;
+    return this.counted(hasOthers ? await this.consumeOthers(stored, cost, result) : result);
   }
 
   /**
@@ -141,6 +140,11 @@ export class RateLimiter {
     const stored = storedKey(key);
     await this.pool.reset(stored);
     await Promise.all(this.otherPools().map((pool) => pool.reset(stored)));
+  }
+
+  private counted(result: RateLimitResult): RateLimitResult {
+    if (!result.isAllowed) this.coordinator.meterOf()?.limit(this.name);
+    return result;
   }
 
   /** Charges a request that this limiter's own window has allowed to the others, or else to none. */

@@ -95,6 +95,8 @@ export type ScheduleState = Timing & {
   readonly active: readonly ActiveRun[];
   /** Newest first. */
   readonly history: readonly PastRun[];
+  /** The end of the latest success that has left the history. Read it with {@link lastSuccessOf}. */
+  readonly succeededAt?: number;
   /** No slot is claimed while this is true. {@link formatState} stores it in another way. */
   readonly isPaused?: boolean;
   /** When the latest pause has ended. The slots that it covered were not missed by accident. */
@@ -219,7 +221,15 @@ export function parseFinished(text: string): number | null {
 
 /** Adds an entry to the history. */
 export function withPastRun(state: ScheduleState, run: PastRun): ScheduleState {
-  return { ...state, history: [run, ...state.history].slice(0, historyMax) };
+  const history = [run, ...state.history].slice(0, historyMax);
+  const succeededAt = history.some(({ status }) => status === "succeeded") ? null : lastSuccessOf(state);
+  return { ...state, history, ...(succeededAt !== null && { succeededAt }) };
+}
+
+/** When a run last succeeded; null if the record knows of none. */
+export function lastSuccessOf({ history, succeededAt }: ScheduleState): number | null {
+  const atMs = history.find(({ status }) => status === "succeeded")?.endedAt ?? succeededAt;
+  return atMs !== undefined && isTime(atMs) ? atMs : null;
 }
 
 /** Whether a run was requested, rather than named by the expression. */

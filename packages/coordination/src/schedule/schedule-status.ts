@@ -6,6 +6,7 @@ import { ClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import {
   type ActiveRun,
+  lastSuccessOf,
   nextSlotOf,
   parseState,
   type ScheduleRun,
@@ -35,6 +36,8 @@ export type ScheduleInfo = ScheduleStatus & {
   readonly timezone: string;
   /** Present if the times have two readings, and were stored before such times were rejected. It names both, and the remedy. */
   readonly warning?: string;
+  /** When the latest successful run ended, even if `runs` has only later failures. Null if there was none. */
+  readonly lastSuccess: Date | null;
   /** The number of running replicas that have the job or the handler. */
   readonly replicas: number;
   /** The attempts that have failed or were lost, and whose slots wait for another attempt. */
@@ -78,6 +81,7 @@ export function infoOf(
 ): ScheduleInfo {
   const { cron, timezone, isPaused = false, history, handler, argument = null } = state;
   const next = nextSlotOf(state);
+  const successMs = lastSuccessOf(state);
   const active = state.active.toReversed();
   const warning = warningOf(state);
   const started = (run: ActiveRun): ScheduleRun => {
@@ -90,6 +94,7 @@ export function infoOf(
     timezone,
     next: typeof next === "number" ? new Date(next) : null,
     isPaused,
+    lastSuccess: successMs === null ? null : new Date(successMs),
     replicas,
     runs: [
       ...active.filter(({ lease }) => lease !== null).map(started),

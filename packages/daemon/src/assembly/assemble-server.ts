@@ -10,8 +10,10 @@ import { withStartSignal } from "@quorate/member";
 import { checkNetworks } from "@quorate/registry-server/address-policy";
 import { RegistryPlugIn } from "@quorate/registry-server/plug-in";
 import { loggerFor, type ServerOptions, type ServerSettings } from "@quorate/server";
+import { LockMetrics } from "../metrics/lock-metrics.ts";
 import { MachineMetrics } from "../metrics/machine-metrics.ts";
 import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
+import { ScheduleRecordMetrics } from "../metrics/schedule-record-metrics.ts";
 import { Server } from "../server.ts";
 import { makeBudget } from "./member-budget.ts";
 import type { ServerSeams } from "./server-seams.ts";
@@ -73,10 +75,12 @@ async function assemble(
   const schedules = new ScheduleMetrics(() => clock.now());
   const prefixOf = (): string | undefined => [...schedules.prefixes][0];
   const dashboard = new Dashboard(seams, { isEnabled: settings.dashboard !== false, prefixOf });
-  const plugIns = [registry, dashboard, new MachineMetrics(prefixOf), schedules];
+  const locks = new LockMetrics(() => clock.now());
+  const fromKeys = [new MachineMetrics(prefixOf), new ScheduleRecordMetrics(prefixOf)];
+  const plugIns = [registry, dashboard, ...fromKeys, schedules, locks];
   const storeServer = await assembleStoreServer(settings, options, seams, budget, plugIns);
   try {
-    const server = new Server({ ...storeServer, registry: registry.api, schedules, consul });
+    const server = new Server({ ...storeServer, registry: registry.api, schedules, locks, consul });
     await consul?.open(server);
     options.init?.noteServing();
     return server;

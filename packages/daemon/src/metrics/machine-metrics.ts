@@ -4,14 +4,10 @@
  */
 
 import { defaultPrefix } from "@quorate/coordination/key-layout";
-import {
-  type KeyRead,
-  type MachineStatus,
-  type ReadKey,
-  scanMachines,
-} from "@quorate/coordination/machine-status";
+import { type MachineStatus, scanMachines } from "@quorate/coordination/machine-status";
 import type { Labels, MetricSet, PlugIn, ServerCore } from "@quorate/server";
-import { rangeRequest, type Store } from "@quorate/store";
+import type { Store } from "@quorate/store";
+import { readKeys } from "./read-keys.ts";
 
 const machinesMax = 50;
 /** Of one machine, the critical ones first. */
@@ -94,7 +90,7 @@ export class MachineMetrics implements PlugIn {
       if (this.latest?.revision !== store.revision) {
         const scan = scanMachines(this.prefixOf() ?? defaultPrefix, machinesMax);
         let step = scan.next();
-        while (!step.done) step = scan.next(read(store, step.value));
+        while (!step.done) step = scan.next(readKeys(store, step.value));
         // Only another program can write two keys that stand for the same name.
         const machines = [...new Map(step.value.machines.map((one) => [one.name, one])).values()];
         this.latest = { revision: store.revision, machines };
@@ -104,17 +100,6 @@ export class MachineMetrics implements PlugIn {
       return [];
     }
   }
-}
-
-function read(store: Store, { from, to, ...options }: KeyRead): readonly ReadKey[] {
-  const request = rangeRequest({ ...options, key: Buffer.from(from), rangeEnd: Buffer.from(to) });
-  const result = store.range(request, { count: false, ignoresAlarm: true, isForMetrics: true });
-  const decoder = new TextDecoder();
-  return (result.ok ? result.response.kvs : []).map(({ key, value, version }) => ({
-    key: decoder.decode(key),
-    value: decoder.decode(value),
-    version,
-  }));
 }
 
 /** Replicas may have the same name, and Prometheus rejects a series that appears twice. */

@@ -4,17 +4,22 @@
  */
 
 import {
+  type HoldTimes,
+  isMutexKey,
   type QueueEntry,
   readCounterKey,
+  readHoldTimes,
   readReplica,
   readRequest,
   readRequests,
+  timeOf,
   unescapeName,
 } from "@quorate/coordination/key-layout";
 import { shownText, warningOf } from "@quorate/coordination/schedule-changes";
 import {
   type ActiveRun,
   isRequested,
+  lastSuccessOf,
   type PastRun,
   parseState,
   type ScheduleState,
@@ -29,7 +34,7 @@ const textLengthMax = 300;
 const runsMax = 64;
 
 /** A candidate of a singleton, or a request for permits of a semaphore. */
-export type Claim = {
+export type Claim = HoldTimes & {
   readonly replica: string;
   readonly fencingToken: string;
   readonly weight: number;
@@ -65,6 +70,7 @@ export type Schedule = {
   /** Names the two readings of the times, if they have two. */
   readonly warning: string | null;
   readonly nextMs: number | null;
+  readonly lastSuccessMs: number | null;
   readonly isPaused: boolean;
   /** The handler of a stored schedule, and its argument as JSON. Each is empty if there is none. */
   readonly handler: string;
@@ -93,25 +99,25 @@ export function nameOfGroup({ name }: Group): string {
 
 /** The oldest candidate holds a singleton. */
 export function singletonOf({ keys }: Group): Queue {
-  const claims = keys.map(entryOf).map((entry) => claimOf(readReplica(entry), entry.createRevision, 1));
+  const claims = keys.map(entryOf).map((entry) => claimOf(entry, readReplica(entry)));
   return { holders: claims.slice(0, 1), waiters: claims.slice(1), limit: 1 };
 }
 
 /** The holders and waiters of a semaphore. */
 export function semaphoreOf({ keys }: Group): Queue {
   const entries = keys.map(entryOf);
-  const requests = readRequests(entries);
-  const claims = requests.map(({ replica, owner, fencingToken, weight }) =>
-    claimOf(owner === undefined ? replica : `owner ${owner}`, fencingToken, weight),
-  );
-  const held = requests.filter(({ isHeld }) => isHeld).length;
+  const claims = entries.map((entry) => {
+    const { replica, owner, weight } = readRequest(entry);
+    return claimOf(entry, owner === null ? replica : `owner ${owner}`, weight);
+  });
+  const held = readRequests(entries).filter(({ isHeld }) => isHeld).length;
   const limit = Math.min(...entries.slice(0, held).map((entry) => readRequest(entry).limit));
   return { holders: claims.slice(0, held), waiters: claims.slice(held), limit };
 }
 
-/** A mutex has the keys of a semaphore with a limit of 1. */
+/** Whether the keys of a semaphore are those of a mutex. */
 export function isMutex({ keys: [oldest] }: Group): boolean {
-  return oldest !== undefined && readRequest(entryOf(oldest)).limit === 1;
+  return oldest !== undefined && isMutexKey(entryOf(oldest));
 }
 
 /** Null if the record is missing, damaged or in a later format. */
@@ -133,6 +139,7 @@ export function scheduleOf({ keys }: Group): Schedule | null {
     timezone: textOf(state.timezone),
     warning: warningOf(state),
     nextMs: timeOf(state.next),
+    lastSuccessMs: lastSuccessOf(state),
     isPaused: state.isPaused === true,
     handler: textOf(state.handler),
     argument: jsonOf(state.argument ?? undefined),
@@ -181,8 +188,9 @@ function entryOf(key: KeyJson): QueueEntry {
   };
 }
 
-function claimOf(replica: string, fencingToken: number, weight: number): Claim {
-  return { replica: textOf(replica) || "(unknown)", fencingToken: String(fencingToken), weight };
+function claimOf(entry: QueueEntry, replica: string, weight = 1): Claim {
+  const fencingToken = String(entry.createRevision);
+  return { replica: textOf(replica) || "(unknown)", fencingToken, weight, ...readHoldTimes(entry) };
 }
 
 function runOf(run: ActiveRun | PastRun): Run {
@@ -216,9 +224,4 @@ function jsonOf(value: unknown): string {
 /** Like {@link textOf}, for an error: its lines stay lines. */
 function linesOf(value: unknown): string {
   return typeof value === "string" ? value.slice(0, textLengthMax).split(/\r?\n/).map(textOf).join("\n") : "";
-}
-
-/** Formatting a time outside the range of `Date` would throw. */
-function timeOf(value: unknown): number | null {
-  return typeof value === "number" && !Number.isNaN(new Date(value).getTime()) ? value : null;
 }

@@ -1,9 +1,15 @@
 /**
- * The coordination section: who holds each singleton, lock and semaphore, the runs of each schedule, and a summary of state machines,
+ * The coordination section: who holds each singleton, mutex, lock and semaphore, the runs of each schedule, and a summary of state machines,
  * maps, counters and rate limits.
  */
 
-import { completePrefix, defaultPrefix, escapeName, type Kind } from "@quorate/coordination/key-layout";
+import {
+  completePrefix,
+  defaultPrefix,
+  escapeName,
+  type HoldTimes,
+  type Kind,
+} from "@quorate/coordination/key-layout";
 import type { Machines } from "@quorate/coordination/machine-status";
 import { scheduleKeys } from "@quorate/coordination/schedule-state";
 import { spanText } from "@quorate/foundation";
@@ -22,7 +28,7 @@ import {
   valueLine,
 } from "./coordination-records.ts";
 import { type Child, h, valueOf } from "./dom.ts";
-import { quiet, quorumNotice, timeText } from "./formatting.ts";
+import { dayAndTimeText, quiet, quorumNotice, timeText } from "./formatting.ts";
 import { type Group, type Groups, readGroups } from "./key-groups.ts";
 import { leaseOf } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
@@ -37,6 +43,7 @@ import { grid, section, table } from "./tables.ts";
 const prefixName = "quorate-coordination-prefix";
 const quorumTimeoutMs = 1500;
 const claimsShown = 8;
+const holderHead = ["Holder", "Fencing token", "Waiting", "Held since"];
 const prefixesTried = 8;
 /** Each takes a request. */
 const handlersChecked = 20;
@@ -132,6 +139,7 @@ export class Coordination {
   }
 
   view(): Child {
+    const nowMs = this.deps.nowMs();
     return [
       section(
         "coordination",
@@ -152,15 +160,21 @@ export class Coordination {
           }) => [
             readable.notice(bytesOf(this.prefix), "locks, schedules and shared data"),
             !isCurrent && quorumNotice("holders and runs"),
-            list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], (group) =>
-              holderCells(singletonOf(group), group),
+            list("Singletons", singletons, holderHead, (group) =>
+              holderCells(singletonOf(group), group, nowMs),
             ),
-            lockList(semaphores, locks),
+            list(
+              "Mutexes",
+              { ...semaphores, groups: semaphores.groups.filter(isMutex) },
+              holderHead,
+              (group) => holderCells(semaphoreOf(group), group, nowMs),
+            ),
+            lockList(locks, nowMs),
             list(
               "Semaphores",
               { ...semaphores, groups: semaphores.groups.filter((group) => !isMutex(group)) },
               ["Permits in use", "Holders", "Waiting"],
-              semaphoreCells,
+              (group) => semaphoreCells(group, nowMs),
             ),
             list("Schedules", schedules, scheduleHead, this.scheduleCells(readable, null)),
             (stored.groups.length > 0 || storedStart !== "") &&
@@ -370,59 +384,75 @@ function list(
   );
 }
 
-/** The mutexes among the semaphores, and then the locks and elections that etcd's clients share. */
-function lockList({ groups, hasMore }: Groups, { locks, isComplete }: Locks): Child {
-  const cellsOf = ({ name, holder, waiting }: Lock): readonly Child[] => [
+/** The locks and elections that etcd's clients share. */
+function lockList({ locks, isComplete }: Locks, nowMs: number): Child {
+  const cellsOf = ({ name, holder, waiting, requestedAtMs }: Lock): readonly Child[] => [
     keyText(name),
     [h("p", {}, valueLine(holder)), h("p", { class: "quiet" }, "lease ", h("code", {}, leaseOf(holder)))],
     holder.create_revision ?? "",
     waiting === 0 ? quiet("none") : countText(waiting, "client", "clients"),
+    sinceView({ grantedAtMs: null, requestedAtMs }, nowMs),
   ];
-  const rows = [
-    ...groups
-      .filter(isMutex)
-      .map(
-        (group) =>
-          [
-            `mutex ${toBase64(group.path)}`,
-            [nameOfGroup(group), ...holderCells(semaphoreOf(group), group)],
-          ] as const,
-      ),
-    ...locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const),
-  ];
+  const rows = locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const);
   return h(
     "div",
     { key: "Locks", class: "primitives", "data-kind": "Locks" },
     h("h3", {}, "Locks and elections"),
-    rows.length === 0
-      ? quiet("None found.")
-      : table("Locks", ["Name", "Holder", "Fencing token", "Waiting"], rows),
-    (hasMore || !isComplete) &&
+    rows.length === 0 ? quiet("None found.") : table("Locks", ["Name", ...holderHead], rows),
+    !isComplete &&
       h("p", {}, quiet("There are too many keys to check all. Locks and holders may be missing.")),
   );
 }
 
-function holderCells({ holders: [holder], waiters }: Queue, { count }: Group): readonly Child[] {
-  return [holder?.replica ?? "", holder?.fencingToken ?? "", claimList(waiters, count - 1)];
+function holderCells(
+  { holders: [holder], waiters }: Queue,
+  { count }: Group,
+  nowMs: number,
+): readonly Child[] {
+  if (holder === undefined) return [];
+  return [holder.replica, holder.fencingToken, claimList(waiters, count - 1), sinceView(holder, nowMs)];
 }
 
-function semaphoreCells(group: Group): readonly Child[] {
+/** The time of a request is only a bound for that of its grant. */
+function sinceView({ grantedAtMs, requestedAtMs }: HoldTimes, nowMs: number): Child {
+  const atMs = grantedAtMs ?? requestedAtMs;
+  if (atMs === null) return quiet("an unknown time");
+  const [later, atMost] = grantedAtMs === null ? [" or later", "at most "] : ["", ""];
+  return [
+    dayAndTimeText(atMs),
+    later,
+    " ",
+    h("span", { class: "quiet due" }, `(${atMost}${spanText(Math.max(0, nowMs - atMs))})`),
+  ];
+}
+
+function semaphoreCells(group: Group, nowMs: number): readonly Child[] {
   const { holders, waiters, limit } = semaphoreOf(group);
   const used = holders.reduce((sum, { weight }) => sum + weight, 0);
   const usage = `${used}${Number.isFinite(limit) ? ` of ${limit}` : ""}`;
   const unread = group.count - group.keys.length;
-  if (unread > 0 && waiters.length === 0)
-    return [`at least ${usage}`, claimList(holders, holders.length), `${unread} more hold or wait`];
-  return [usage, claimList(holders, holders.length), claimList(waiters, waiters.length + unread)];
+  const held = claimList(holders, holders.length, (claim) =>
+    h("p", {}, quiet("since "), sinceView(claim, nowMs)),
+  );
+  if (unread > 0 && waiters.length === 0) return [`at least ${usage}`, held, `${unread} more hold or wait`];
+  return [usage, held, claimList(waiters, waiters.length + unread)];
 }
 
-function claimList(claims: readonly Claim[], count: number): Child {
+function claimList(claims: readonly Claim[], count: number, detailOf?: (claim: Claim) => Child): Child {
   if (count === 0) return quiet("none");
   const shown = claims.slice(0, claimsShown);
   return h(
     "ol",
     {},
-    shown.map(({ replica, weight }) => h("li", {}, replica, weight !== 1 && quiet(` ${weight} permits`))),
+    shown.map((claim) =>
+      h(
+        "li",
+        {},
+        claim.replica,
+        claim.weight !== 1 && quiet(` ${claim.weight} permits`),
+        detailOf?.(claim) ?? null,
+      ),
+    ),
     count > shown.length && h("li", {}, quiet(`and ${count - shown.length} more`)),
   );
 }

@@ -2,7 +2,7 @@
  * Reads the queues of locks and elections. The member finds their keys, and the gateway reads each.
  */
 
-import type { LockKeysView } from "../view.ts";
+import { createdAfterMs, type LockKeysView } from "../view.ts";
 import type { Api } from "./api.ts";
 import { fromBase64, toBase64 } from "./bytes.ts";
 import { isTooLarge, type KeyJson, type RangeJson } from "./key-store.ts";
@@ -12,7 +12,12 @@ const slash = 0x2f;
 const batchKeys = 100;
 
 /** A held lock, or an election with a leader. A client has one key in a queue, however many of its tasks wait. */
-export type Lock = { readonly name: Uint8Array; readonly holder: KeyJson; readonly waiting: number };
+export type Lock = {
+  readonly name: Uint8Array;
+  readonly holder: KeyJson;
+  readonly waiting: number;
+  readonly requestedAtMs: number | null;
+};
 
 /** The locks that the user may read, by name. */
 export type Locks = { readonly locks: readonly Lock[]; readonly isComplete: boolean };
@@ -20,7 +25,8 @@ export type Locks = { readonly locks: readonly Lock[]; readonly isComplete: bool
 /** Leaves out the keys with the prefixes in `except`. @throws ApiError */
 export async function readLocks(api: Api, except: readonly string[]): Promise<Locks> {
   const query = new URLSearchParams(except.map((prefix) => ["except", prefix]));
-  const { keys, isComplete } = await api.get<LockKeysView>(`/dashboard/locks?${query.toString()}`);
+  const view = await api.get<LockKeysView>(`/dashboard/locks?${query.toString()}`);
+  const { keys, isComplete } = view;
   const found: KeyJson[] = [];
   for (let at = 0; at < keys.length; at += batchKeys)
     found.push(...(await readKeys(api, keys.slice(at, at + batchKeys))));
@@ -28,13 +34,13 @@ export async function readLocks(api: Api, except: readonly string[]): Promise<Lo
     const bytes = fromBase64(key);
     return toBase64(bytes.subarray(0, bytes.lastIndexOf(slash)));
   });
-  const locks = [...queues].map(([name, queue]) => ({
-    name: fromBase64(name),
-    holder: queue.reduce((oldest, key) =>
+  const locks = [...queues].map(([name, queue]) => {
+    const holder = queue.reduce((oldest, key) =>
       Number(key.create_revision) < Number(oldest.create_revision) ? key : oldest,
-    ),
-    waiting: queue.length - 1,
-  }));
+    );
+    const requestedAtMs = createdAfterMs(view, Number(holder.create_revision));
+    return { name: fromBase64(name), holder, waiting: queue.length - 1, requestedAtMs };
+  });
   return { locks, isComplete };
 }
 

@@ -76,7 +76,12 @@ export function scheduleCells(
       hasRequest ? h("p", {}, "a requested run is waiting") : active.length === 0 && quiet("none"),
       schedule.isCancelable && h("div", { key: "cancel", class: "steer" }, button("cancel")),
     ],
-    history.length === 0 ? quiet("none") : historyView(history, nowMs),
+    [
+      history.length === 0 ? quiet("none") : historyView(history, nowMs),
+      history[0]?.status !== "succeeded" &&
+        schedule.lastSuccessMs !== null &&
+        h("p", { key: "success", class: "quiet" }, `last success: ${dayAndTimeText(schedule.lastSuccessMs)}`),
+    ],
   ];
 }
 
@@ -116,13 +121,16 @@ function dueText(inMs: number, active: readonly Run[]): Child {
 
 function runView(run: Run, nowMs: number, hasSign: boolean): Child {
   const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail, result } = run;
-  const endMs =
-    status === "running" ? nowMs : status === "succeeded" || status === "failed" ? endedAtMs : null;
+  const isRunning = status === "running";
+  const endMs = isRunning ? nowMs : attempt > 0 && status !== "lost" ? endedAtMs : null;
   const facts = [
     status !== "skipped" && replica,
     run.isRequested && "on request",
     attempt > 1 && `attempt ${attempt}`,
-    startedAtMs !== null && endMs !== null && spanText(Math.max(0, endMs - startedAtMs)),
+    startedAtMs !== null && isRunning && `since ${dayAndTimeText(startedAtMs)}`,
+    startedAtMs !== null &&
+      endMs !== null &&
+      `${isRunning ? "for" : "took"} ${spanText(Math.max(0, endMs - startedAtMs))}`,
     detail,
     result !== "" && `result: ${result}`,
   ].filter((fact) => fact !== false && fact !== "");

@@ -170,7 +170,13 @@ export class Dashboard implements PlugIn {
     ["coordination", async () => ({ prefix: this.prefixOf() })],
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
-    ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
+    [
+      "locks",
+      async ({ locks, query, mayRead }) => ({
+        ...(await locks.find(query.getAll("except"), mayRead)),
+        revisionTimes: this.history.revisionTimes.samples,
+      }),
+    ],
     ["readable", async (scope) => readableKeys(scope)],
     [
       "configurations",

@@ -6,11 +6,14 @@ import { LeaderLoss, type SourcedEvent } from "@quorate/member";
 import { EventLoopDelay, type Instruments, repeat } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { EventView, HistoryView, LostLeaderView } from "../view.ts";
+import { RevisionTimes } from "./revision-times.ts";
 
 /** Between two samples. */
 const stepMs = 5000;
 const samplesMax = 720;
 const eventsMax = 500;
+/** A busy member always has some entries to apply. */
+const lagEntriesMax = 100;
 /** A shorter pause cannot cost a member its leadership. */
 const pauseMsMin = 250;
 
@@ -25,6 +28,8 @@ export function idText(id: number): string {
 
 /** The history of one member. */
 export class MemberHistory {
+  /** These reach back to the member's start. */
+  readonly revisionTimes = new RevisionTimes();
   /** Rings of one length, NaN where there is nothing. */
   private readonly samples = Object.fromEntries(
     columns.map((column) => [column, new Float64Array(samplesMax).fill(Number.NaN)]),
@@ -82,9 +87,14 @@ export class MemberHistory {
   }
 
   /** Begins to take samples. */
-  attach({ member }: StoreMember): void {
+  attach({ member, store }: StoreMember): void {
     this.delay?.start();
-    const takeSample = (): void => this.sample(member.term, member.commitIndex);
+    const takeSample = (): void => {
+      this.sample(member.term, member.commitIndex);
+      // The store of a member that is behind lacks keys that exist already.
+      if (member.lead !== 0 && member.appliedIndex >= member.commitIndex - lagEntriesMax)
+        this.revisionTimes.note(store.revision, this.instruments.wallNow());
+    };
     takeSample();
     this.stopSampling = repeat(member.periodicTimers, stepMs, takeSample);
   }

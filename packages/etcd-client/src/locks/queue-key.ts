@@ -165,6 +165,11 @@ export class QueueKey {
     return this.createRevision < this.tokenFloor;
   }
 
+  /** Whether the hold has ended, or must end, for another reason than its release or the client's close. */
+  get isLost(): boolean {
+    return this.wasGone || this.isOutdated || (this.lostWith !== null && this.lostWith.code !== "closed");
+  }
+
   /**
    * Tells a holder with a lower token to stop. Its key stays, so that no successor starts beside it. A program need not release
    * what it has lost, so a key that is not scoped is removed after one TTL.

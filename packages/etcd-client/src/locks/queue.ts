@@ -27,6 +27,7 @@ import type { OpenWaits, WaitQueue } from "../work/open-waits.ts";
 import { useGivenLease } from "./given-lease.ts";
 import type { LeasePool } from "./lease-pool.ts";
 import { LocalQueue } from "./local-queue.ts";
+import type { LockMeter } from "./lock-meter.ts";
 import type { Limits, Recipe } from "./place.ts";
 import { type HeldPosition, holdPosition, type PositionDeps } from "./position.ts";
 import { goneError, QueueKey } from "./queue-key.ts";
@@ -44,6 +45,7 @@ export type QueueDeps = PositionDeps & {
   readonly waits?: OpenWaits;
   /** What the tasks count against. Absent for a singleton, which is charged for its whole life. */
   readonly taskBudget?: HeapBudget;
+  readonly meterOf: () => LockMeter | undefined;
 };
 
 /** Options for waiting in the queue of a lock or an election. */
@@ -104,9 +106,15 @@ export async function acquireFirstPosition(
   ];
   const { waits } = deps;
   let held: HeldPosition | null = null;
+  let granted: QueueKey | null = null;
   const end = (): void => (held === null ? cancellation.abort(closedError()) : void interrupt(deps, held));
   const wait = waits?.add(end, signal, waitQueueOf(deps.caller, prefix));
-  const forget = (): void => wait && waits?.delete(wait);
+  const kind = value === null ? "lock" : waits === undefined ? "singleton" : "election";
+  const metered = deps.meterOf()?.begin(kind);
+  const forget = (): void => {
+    if (wait !== undefined) waits?.delete(wait);
+    metered?.end(granted?.isLost === true);
+  };
   try {
     const key = await recipe.localQueue().acquire({
       recipe,
@@ -118,9 +126,15 @@ export async function acquireFirstPosition(
       cancellation,
       hasSignal: Boolean(signal),
     });
+    granted = key;
+    metered?.grant();
     held = holdPosition(deps, key, forget);
     if (wait !== undefined) waits?.noteGrant(wait, held.position.held);
     return held;
+  } catch (error) {
+    if (error instanceof ClientError && (error.code === "lock-timeout" || error.code === "busy"))
+      deps.meterOf()?.reject(kind);
+    throw error;
   } finally {
     if (held === null) forget();
     for (const stop of stops) stop?.();

@@ -79,6 +79,8 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
     await replica.giveUp();
     throw error;
   }
+  // This starts the member's counters at zero, so that rates include their first increment.
+  replica.meter.report();
   const { urls, shareDir } = ready;
   if (shareDir !== null) await replica.record.open(shareDir);
   void member.failed.then(async (error) => {
@@ -130,6 +132,7 @@ async function createClient(
   );
   linkProcesses(client, member.pipes);
   observe(client, {
+    meter: replica.meter,
     replacesWarnings: reports.log !== undefined,
     onUnhandled(text, stack) {
       // By default, Node prints the process warning to standard error.

@@ -3,6 +3,7 @@
  */
 
 import { Worker, type WorkerOptions } from "node:worker_threads";
+import type { MeterReport } from "@quorate/coordination/meter-report";
 import { setDeadline } from "@quorate/foundation";
 import { platformCauseOf } from "@quorate/foundation/platform-problems";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -149,6 +150,11 @@ export class MemberHandle {
   /** Adds to the member's metrics. */
   noteSchedule(sample: ScheduleSample): void {
     this.outbox.send({ kind: "schedule", sample });
+  }
+
+  /** Adds to the member's metrics of locks and rate limits. */
+  noteMeter(report: MeterReport): void {
+    this.outbox.send({ kind: "meter", report });
   }
 
   /** Stops the member gracefully, and resolves when its thread has ended. */

@@ -6,7 +6,9 @@ import { randomInt } from "node:crypto";
 import { writeSync } from "node:fs";
 import type { Client } from "@quorate/client";
 import type { ClientHooks } from "@quorate/client/embedded";
+import { BatchingMeter } from "@quorate/coordination/batching-meter";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { createSystemClock } from "@quorate/foundation/system-clock";
 import { decideFate } from "./directory/data-fate.ts";
 import { deleteDataSync } from "./directory/deletion.ts";
 import { atExit } from "./directory/process-exit.ts";
@@ -23,6 +25,7 @@ export class Replica {
   readonly member: MemberHandle;
   readonly leases: ProcessLeases;
   readonly record: ProcessRecord;
+  readonly meter: BatchingMeter;
   /** Only functions, so that printing the client cannot show the secrets of the plan. */
   readonly hooks: ClientHooks = {
     beforeClose: (argument) => this.beforeClose(argument),
@@ -57,6 +60,11 @@ export class Replica {
     this.handsOver = storage.kind !== "none" && (settings.join ?? settings.archive) !== undefined;
     this.leases = new ProcessLeases(randomInt(tagsMax));
     this.record = new ProcessRecord(this.leases.tag);
+    this.meter = new BatchingMeter({
+      clock: createSystemClock({ keepsAlive: false }),
+      source: String(this.leases.tag),
+      send: (report) => this.member.noteMeter(report),
+    });
     this.cancelExit = atExit({
       begin: () => this.beginExit(),
       finish: (timeoutMs) => this.finishExit(timeoutMs),
@@ -72,6 +80,7 @@ export class Replica {
   /** Stops the member gracefully. It may be called again. */
   async stop(): Promise<void> {
     const { member } = this;
+    this.meter.close();
     await member.stop();
     const { unsaved } = member;
     member.unsaved = null;

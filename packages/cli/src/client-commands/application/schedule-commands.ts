@@ -3,6 +3,7 @@
  */
 
 import type { ClientEvent, ScheduleControl, ScheduleInfo, ScheduleRun, Schedules } from "@quorate/client";
+import { spanText } from "@quorate/foundation";
 import type { Column, RowColour } from "@quorate/terminal/table";
 import { escapeText } from "@quorate/terminal/terminal-text";
 import type { Command } from "commander";
@@ -20,11 +21,14 @@ type RunRow = Pick<ScheduleRun, "attempt" | "replica" | "detail"> & {
   readonly status: string;
   readonly startedAt: string | null;
   readonly endedAt: string | null;
+  /** So far, while it runs. Null if the job did not run, or if nobody knows when it stopped. */
+  readonly durationMs: number | null;
   readonly result?: GoJson;
 };
 
 type ScheduleRow = Pick<ScheduleInfo, "name" | "cron" | "timezone" | "isPaused" | "replicas"> & {
   readonly next: string | null;
+  readonly lastSuccess: string | null;
   readonly warning?: string;
   /** Only a stored schedule has these two. */
   readonly handler?: string;
@@ -102,6 +106,8 @@ const changes: Readonly<Record<string, Change>> = {
 const ended = ({ runs }: ScheduleRow): readonly RunRow[] => runs.filter(({ endedAt }) => endedAt !== null);
 const hasFailed = ({ status }: RunRow): boolean => status === "failed" || status === "lost";
 const seconds = (time: string | null): string => time?.replace(/\.\d+Z$/, "Z") ?? "-";
+const durationText = (run: RunRow | undefined): string =>
+  typeof run?.durationMs === "number" ? spanText(run.durationMs) : "-";
 
 const scheduleColumns: readonly Column<ScheduleRow>[] = [
   { title: "NAME", cell: ({ name }) => name },
@@ -111,6 +117,12 @@ const scheduleColumns: readonly Column<ScheduleRow>[] = [
     cell: (row) => (row.isPaused ? "paused" : row.replicas === 0 ? "no replica" : seconds(row.next)),
   },
   { title: "LAST", cell: ({ runs }) => runs[0]?.status ?? "-" },
+  { title: "DURATION", isNumber: true, isExtra: true, cell: ({ runs }) => durationText(runs[0]) },
+  {
+    title: "SUCCEEDED",
+    cell: ({ lastSuccess }) =>
+      lastSuccess === null ? "-" : `${spanText(Math.max(0, Date.now() - Date.parse(lastSuccess)))} ago`,
+  },
   { title: "FAILED", cell: (row) => `${ended(row).filter(hasFailed).length} of ${ended(row).length}` },
 ];
 
@@ -126,6 +138,7 @@ const runColumns: readonly Column<RunRow>[] = [
   { title: "ATTEMPT", isNumber: true, isExtra: true, cell: ({ attempt }) => String(attempt) },
   { title: "REPLICA", cell: ({ replica }) => replica },
   { title: "STATUS", cell: ({ status }) => status },
+  { title: "DURATION", isNumber: true, cell: durationText },
 ];
 
 const detailColumn: Column<RunRow> = {
@@ -144,7 +157,7 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
   defineCommand(group, io, {
     name: "list",
     usage: "[name]",
-    summary: "list the schedules, or the last runs of one with their errors and results",
+    summary: "list the schedules, or the last runs of one with their durations, errors and results",
     examples: ["quorate schedule list", "quorate schedule list report -w json"],
     flags: prefixFlags,
     isForApplications: true,
@@ -333,6 +346,7 @@ function rowOf(info: ScheduleInfo): ScheduleRow {
   return {
     ...{ name, cron: textOf(info.cron), timezone: textOf(info.timezone), isPaused, replicas },
     next: isPaused ? null : timeOf(info.next),
+    lastSuccess: timeOf(info.lastSuccess),
     ...(warning !== undefined && { warning }),
     ...(handler !== null && { handler, argument: info.argument as GoJson }),
     runs: [...active, ...runs.filter(({ endedAt }) => endedAt !== null)].map(runRowOf),
@@ -341,9 +355,12 @@ function rowOf(info: ScheduleInfo): ScheduleRow {
 
 function runRowOf(run: Omit<ScheduleRun, "status"> & { readonly status: string }): RunRow {
   const { slot, attempt, replica, status, startedAt, endedAt, detail, result } = run;
+  const hasEnd = attempt > 0 && ["succeeded", "failed", "canceled"].includes(status);
+  const endMs = status === "running" ? Date.now() : hasEnd ? Number(endedAt) : Number.NaN;
   return {
     ...{ slot: timeOf(slot), attempt, replica: textOf(replica), status: textOf(status) },
     ...{ startedAt: timeOf(startedAt), endedAt: timeOf(endedAt), detail: textOf(detail) },
+    durationMs: Number.isNaN(endMs) ? null : Math.max(0, endMs - startedAt.getTime()),
     ...(result !== undefined && { result: result as GoJson }),
   };
 }

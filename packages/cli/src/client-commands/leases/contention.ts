@@ -24,7 +24,7 @@ export async function twinFor(
 ): Promise<Twin | null> {
   if (name === "" || name.length > nameLengthMax || !isText(name)) return null;
   const prefix = `${await prefixOf(flags, context)}${kind}/${escapeName(name)}/`;
-  return { prefix, value: JSON.stringify(contenders[kind]) };
+  return { prefix, value: JSON.stringify({ ...contenders[kind], requestedAt: Date.now() }) };
 }
 
 /** Waits for the lock or the election. An interrupt while waiting is a failure. */

@@ -9,6 +9,7 @@
  */
 
 import type { Socket } from "node:net";
+import type { MeterReport } from "@quorate/coordination/meter-report";
 import { setDeadline } from "@quorate/foundation";
 import {
   ByteReader,
@@ -44,6 +45,7 @@ export type Note = {
   readonly isLeaving?: boolean;
   /** For the member's metrics. */
   readonly sample?: ScheduleSample;
+  readonly meter?: MeterReport;
   /** The tag of a process that the caller knows to have ended, so that the member frees its holds. */
   readonly endedTag?: number;
   /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */
@@ -60,7 +62,7 @@ export type Note = {
 };
 
 /** What a process tells the member that serves it, wherever that runs. */
-export type Report = Pick<Note, "sample" | "endedTag">;
+export type Report = Pick<Note, "sample" | "meter" | "endedTag">;
 
 export type LinkMessage =
   CallRequest | CallResponse | { readonly kind: "note"; readonly id: 0; readonly note: Note };

@@ -3,6 +3,7 @@
  */
 
 import type { MessagePort, Worker } from "node:worker_threads";
+import type { MeterReport } from "@quorate/coordination/meter-report";
 import type { Server } from "@quorate/daemon";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -100,6 +101,7 @@ export type ToThread =
   | PipeRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
+  | { readonly kind: "meter"; readonly report: MeterReport }
   | { readonly kind: "stop" }
   | { readonly kind: "exit" }
   | { readonly kind: "give-up" };

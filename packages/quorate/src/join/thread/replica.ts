@@ -125,11 +125,13 @@ export class Replica {
   }
 
   /** Takes a report of this process's application, or of a process that it serves. */
-  report({ sample, endedTag }: Report): void {
+  report({ sample, meter, endedTag }: Report): void {
     if (isTag(endedTag)) void this.free({ tag: endedTag });
-    if (sample === undefined) return;
-    if (this.server === null) this.client?.report({ sample });
-    else this.server.schedules.note(sample);
+    const { server } = this;
+    if (server === null && (sample ?? meter) !== undefined)
+      this.client?.report({ ...(sample && { sample }), ...(meter && { meter }) });
+    if (sample !== undefined) server?.schedules.note(sample);
+    if (meter !== undefined) server?.locks.note(meter);
   }
 
   /** Updates the metric of the schedules on which no process reports. Never rejects. */

@@ -78,6 +78,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") noteSample({ ...request.sample, prefix: data.prefix });
     else if (request.kind === "pipe") pipes.receive(request);
+    else if (request.kind === "meter") context.reports.send({ meter: request.report });
     else application.receive(request);
   }
 });
