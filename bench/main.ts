@@ -54,6 +54,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
     scrub: ["the CPU time of the background scan for damage", ""],
+    "shard-links": [
+      "how late heartbeats are while calls of shards saturate the links",
+      "[--seconds N] [--bytes N]",
+    ],
     shards: [
       "cluster.shards in deploys, kills and calls, beside an HTTP forward under Redis locks",
       "[--only deploy,kill,calls,idle,growth] [--rounds N] [--no-redis]",

@@ -41,7 +41,7 @@ function makeEnd(attach: (listener: Parameters<ProcessLinks["open"]>[1]) => Pipe
   return end;
 }
 
-/** Starts a process that serves pipes. The test's end destroys it. */
+/** Starts a process that serves pipes. The test's end closes it. */
 async function start(context: TestContext, options: JoinOptions): Promise<Process> {
   const cluster = await join({ log: { write: () => undefined }, ...options });
   context.after(() => cluster.close().catch(() => undefined));
@@ -137,7 +137,7 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
   });
 
   test("with peers", async (context) => {
-    const optionsAt = await planCluster(3);
+    const optionsAt = await planCluster(5);
     const { TMPDIR } = process.env;
     context.after(() =>
       TMPDIR === undefined ? delete process.env["TMPDIR"] : (process.env["TMPDIR"] = TMPDIR),
@@ -150,6 +150,8 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
       start(context, onDisk),
       start(context, { ...optionsAt(1), temporary: true }),
       start(context, { peers, secret, clientOnly: true }),
+      // With these, the cluster has enough temporary members.
+      ...[3, 4].map((at) => start(context, { ...optionsAt(at), temporary: true })),
     ]);
     const client = await start(context, { ...optionsAt(2), temporary: true });
 
@@ -252,9 +254,7 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
         await until(() =>
           voter.cluster
             .status()
-            .members.every(
-              ({ name, state }) => state !== "running" || name !== "replica-1",
-            ),
+            .members.every(({ name, state }) => state !== "running" || name !== "replica-1"),
         );
         for (const ends of [...old, await connect(voter, standby), await connect(standby, voter)])
           await assertCarries(ends);
