@@ -126,14 +126,30 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
     const before = await Promise.all([one, other].map(addressOf));
     const spliced = await connect(one, other);
     const closing = owner.cluster.close();
-    await until(() => owner.accepted.every(({ isClosed }) => isClosed));
+    await until(() => other.links.address !== before[1]);
     await assertCarries(spliced);
+    spliced[0].pipe.close();
     await until(() => [one, other].every(({ links }, at) => ![null, before[at]].includes(links.address)));
     await assertCarries(await connect(one, other));
     await assertCarries(await connect(other, one));
     await closing;
     assert.equal(owner.links.address, null);
     await assertFails(owner, await addressOf(one));
+  });
+
+  test("beyond 1,024 pipes, a further one fails until another has closed", async (context) => {
+    const dataDir = scratch(context);
+    const process = await start(context, { dataDir });
+    const address = await addressOf(process);
+    const ends: End[] = [];
+    // A pipe to itself counts twice. The socket's backlog takes only some at a time.
+    while (ends.length < 512) {
+      ends.push(...Array.from({ length: 64 }, () => open(process, address)));
+      await until(() => process.accepted.length === ends.length);
+    }
+    await assertFails(process, address);
+    ends[0]?.pipe.close();
+    await assertCarries(await until(() => connect(process, process).catch(() => null)));
   });
 
   test("with peers", async (context) => {
@@ -182,16 +198,12 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
       assert.deepEqual([far.bytes, near.isClosed], [2 * mebibyte, false]);
     });
 
-    await context.test(
-      "a writer loses its pipe when megabytes wait for a reader that is blocked",
-      async () => {
-        const [near, far] = await connect(script, voter);
-        // This thread is the reader too, and acknowledges nothing while it writes.
-        for (let count = 0; count < 64; count++) near.pipe.write(new Uint8Array(mebibyte));
-        await until(() => near.isClosed && far.isClosed);
-        assert.ok(far.bytes < 32 * mebibyte);
-      },
-    );
+    await context.test("a writer loses its pipe when more than 8 MiB wait for its socket", async () => {
+      const [near, far] = await connect(script, voter);
+      for (let count = 0; count < 64; count++) near.pipe.write(new Uint8Array(mebibyte));
+      await until(() => near.isClosed && far.isClosed);
+      assert.ok(far.bytes < 32 * mebibyte);
+    });
 
     await context.test(
       "a bad address only fails the pipe, and a stranger gets only a handshake",
@@ -283,7 +295,9 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
       await until(
         async () => client.cluster.status().role === "client" || ![undefined, id].includes(await idOf()),
       );
-      for (const each of [...ends, await connect(voter, client)]) await assertCarries(each);
+      // The port is closed for a moment.
+      ends.push(await until(() => connect(voter, client).catch(() => null)));
+      for (const each of ends) await assertCarries(each);
     });
   });
 

@@ -21,7 +21,7 @@ export type PipeListener = {
 
 /** The pipes of one process. Only processes that have the cluster's secret or certificate can open one to it. */
 export type ProcessLinks = {
-  /** The text with which others reach this process, and no other. Null before {@link serve}, and while nobody can reach it. */
+  /** The text with which others reach this process, and no other. Null before {@link serve}, and while nobody can reach it. Accepted pipes may end soon after it becomes null. */
   readonly address: string | null;
   /** Begins to accept pipes. It is called at most once. `onAddress` is called after each change of `address`. */
   serve(accept: (pipe: Pipe) => PipeListener, onAddress: () => void): void;

@@ -46,6 +46,11 @@ export class IncomingLink {
     this.wire.send({ kind: FrameKind.bye, number: 0 });
   }
 
+  /** Asks the caller to use another link for further requests. */
+  retire(): void {
+    this.wire.send({ kind: FrameKind.retire, number: 0 });
+  }
+
   private receive(kind: number, number: number, fields: ByteReader): void {
     const { exchanges } = this;
     if (kind === FrameKind.widen) return exchanges.get(number)?.widen(fields.varint());

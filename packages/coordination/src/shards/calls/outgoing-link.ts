@@ -28,10 +28,12 @@ export type OutgoingOptions = {
   readonly onClose: (hasWorked: boolean) => void;
 };
 
-type Pending = { readonly frame: Frame; readonly onReply: (reply: Reply) => void };
+type Pending = { readonly frame: Frame; readonly onReply: (reply: Reply) => void; hasStarted: boolean };
 
 /** Sends requests over one pipe. When that breaks, a request that may have arrived ends with an unknown outcome, and is never sent again. */
 export class OutgoingLink implements Destination {
+  /** A retired link is given no further request. It closes when only running streams are left, which then resume or fail. */
+  isRetired = false;
   private readonly wire: Wire;
   private readonly pending = new Map<number, Pending>();
   private count = 0;
@@ -66,12 +68,12 @@ export class OutgoingLink implements Destination {
     const writeFields = (writer: ByteWriter) =>
       writer.varint(token).text(process).text(shard).text(key).text(method);
     const frame = { kind: isStream ? FrameKind.stream : FrameKind.call, number, writeFields, payload: input };
-    pending.set(number, { frame, onReply });
+    pending.set(number, { frame, onReply, hasStarted: false });
     wire.send(frame);
     return {
-      withdraw: () => wire.withdraw(frame) && pending.delete(number),
-      cancel() {
-        if (pending.delete(number) && !wire.withdraw(frame)) wire.send({ kind: FrameKind.cancel, number });
+      withdraw: () => wire.withdraw(frame) && this.forget(number),
+      cancel: () => {
+        if (this.forget(number) && !wire.withdraw(frame)) wire.send({ kind: FrameKind.cancel, number });
       },
       widen: (bytes) =>
         wire.send({ kind: FrameKind.widen, number, writeFields: (writer) => writer.varint(bytes) }),
@@ -87,11 +89,33 @@ export class OutgoingLink implements Destination {
       this.hasHeardBye = true;
       return this.close();
     }
+    if (kind === FrameKind.retire) {
+      this.isRetired = true;
+      return this.closeIfSpent();
+    }
     const pending = this.pending.get(number);
     const reply = pending && readReply(kind, fields);
     if (!reply) return;
-    if (reply.kind !== "item" && reply.kind !== "started") this.pending.delete(number);
+    if (reply.kind === "started") {
+      pending.hasStarted = true;
+      this.closeIfSpent();
+    } else if (reply.kind !== "item") this.forget(number);
     pending.onReply(reply);
+  }
+
+  /** Returns whether the request was pending. */
+  private forget(number: number): boolean {
+    this.closeIfSpent();
+    return this.pending.delete(number);
+  }
+
+  /** It checks in a microtask, because the close ends the streams, and their lanes may be advancing. */
+  private closeIfSpent(): void {
+    if (!this.isRetired) return;
+    void Promise.resolve().then(() => {
+      for (const { hasStarted } of this.pending.values()) if (!hasStarted) return;
+      this.close();
+    });
   }
 
   private endAll(): void {

@@ -23,6 +23,8 @@ export class Switchboard implements Destination {
     { readonly destination: Destination; readonly onAddress: () => void }
   >();
   private readonly outgoing = new Map<string, OutgoingLink>();
+  /** Links that still have calls, and that another has replaced in `outgoing`. */
+  private readonly retired = new Set<OutgoingLink>();
   private readonly incoming = new Set<IncomingLink>();
   /** How many links in a row have failed to open, by address. */
   private readonly failures = new Map<string, number>();
@@ -32,7 +34,7 @@ export class Switchboard implements Destination {
   constructor(coordinator: Coordinator) {
     this.coordinator = coordinator;
     onAbort(coordinator.caller.lifetime, () => {
-      for (const link of this.outgoing.values()) link.close();
+      for (const link of [...this.outgoing.values(), ...this.retired]) link.close();
       for (const { wire } of this.incoming) wire.close();
     });
   }
@@ -57,9 +59,13 @@ export class Switchboard implements Destination {
         incoming.add(link);
         void link.closed.then(() => incoming.delete(link));
         if (this.isLeaving) link.sayBye();
+        else if (links.address === null) link.retire();
         return link.wire;
       },
-      () => holders.forEach(({ onAddress }) => onAddress()),
+      () => {
+        if (links.address === null) for (const link of incoming) link.retire();
+        for (const { onAddress } of holders.values()) onAddress();
+      },
     );
   }
 
@@ -80,17 +86,20 @@ export class Switchboard implements Destination {
 
   /** The link to an address; null if this client has no links. */
   linkTo(address: string): Destination | null {
-    const { coordinator, outgoing, failures } = this;
+    const { coordinator, outgoing, retired, failures } = this;
     const { links, random } = coordinator;
     const known = outgoing.get(address);
-    if (known !== undefined || links === null) return known ?? null;
+    if (known?.isRetired === true) retired.add(known);
+    else if (known !== undefined) return known;
+    if (links === null) return null;
     const failed = failures.get(address) ?? 0;
-    const link = new OutgoingLink(coordinator, {
+    const link: OutgoingLink = new OutgoingLink(coordinator, {
       links,
       address,
       delayMs: failed === 0 ? 0 : backoffMs(failed, reopenLimits, random),
       silenceMsMax: () => 1_000 * this.ttlSeconds,
       onClose(hasWorked) {
+        if (retired.delete(link)) return;
         outgoing.delete(address);
         if (hasWorked) failures.delete(address);
         else failures.set(address, failed + 1);

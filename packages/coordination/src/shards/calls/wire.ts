@@ -17,7 +17,7 @@ import { ByteReader } from "@quorate/foundation/record-reader";
 import { valueBytesMax } from "../exchange.ts";
 import type { Pipe, PipeListener } from "../process-links.ts";
 
-/** The number of the last two, and of the ordered frames but `bye`, is that of a request. */
+/** The number of `cancel` and `widen`, and of the ordered frames but `bye`, is that of a request. */
 export const FrameKind = {
   welcome: 0,
   /** Its number is in bytes. */
@@ -27,6 +27,8 @@ export const FrameKind = {
   cancel: 4,
   /** Has the bytes by which a stream's window grows. */
   widen: 5,
+  /** The holder's process has lost its address, so the pipe will end soon. The caller closes it when its calls have ended. */
+  retire: 6,
   /** The first ordered kind. A request has a token, a process, a shard, a key, a method, and then its input. */
   call: 32,
   stream: 33,

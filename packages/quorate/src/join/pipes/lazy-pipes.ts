@@ -3,8 +3,6 @@
  */
 
 import type { Socket } from "node:net";
-import { pause } from "@quorate/foundation";
-import { systemClock } from "@quorate/foundation/system-clock";
 import type { PipeRequest } from "../protocol/messages.ts";
 import type { PipeDeps, PipeRole, PipeSwitch } from "./pipe-switch.ts";
 
@@ -21,7 +19,7 @@ export class LazyPipes {
     this.deps = deps;
   }
 
-  assume(role: PipeRole): void {
+  assume(role: PipeRole | null): void {
     this.role = role;
     this.loaded?.assume(role);
   }
@@ -42,10 +40,8 @@ export class LazyPipes {
   /** Stops, and waits for the pipes to end. */
   async finish(timeoutMs: number): Promise<void> {
     this.stop();
-    if (this.loading === null) return;
-    const done = new AbortController();
-    void this.loading.then(() => this.loaded?.untilEnded()).then(() => done.abort());
-    await pause(systemClock, timeoutMs, done.signal);
+    await this.loading;
+    await this.loaded?.untilEnded(timeoutMs);
   }
 
   private use(action: (pipes: PipeSwitch) => void): void {
@@ -57,7 +53,7 @@ export class LazyPipes {
   private async load(): Promise<void> {
     const pipes = new (await import("./pipe-switch.ts")).PipeSwitch(this.deps);
     this.loaded = pipes;
-    if (this.role !== null) pipes.assume(this.role);
+    pipes.assume(this.role);
     for (const action of this.waiting.splice(0)) action(pipes);
     if (this.isStopped) pipes.stop();
   }

@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { PipeEvent, PipeRequest } from "../protocol/messages.ts";
 import { GuestRegistry, registerAsGuest } from "./guest-pipes.ts";
 import { PacedSocket, splice } from "./paced-socket.ts";
@@ -29,6 +30,9 @@ export type PipeRole = { readonly kind: "owner"; readonly peerAddress: string } 
 /** Of all kinds together. Two processes need two pipes. */
 const pipesMax = 1024;
 const keepAliveMs = 30_000;
+/** How long a thread that ends waits for the other end to read its last bytes, and for the calls that its guests are serving. */
+const lastBytesWaitMs = 2000;
+const guestCallsWaitMs = 10_000;
 
 export class PipeSwitch {
   private readonly deps: PipeDeps;
@@ -36,8 +40,8 @@ export class PipeSwitch {
   private readonly guests = new GuestRegistry();
   /** The application's pipes, by ID. Those that it has opened have positive IDs. */
   private readonly pipes = new Map<number, PacedSocket>();
-  /** The ends of all pipes that still have a socket, including closed ones and those of guests. */
-  private readonly endings = new Set<Promise<void>>();
+  /** The ends of the pipes that still have a socket, including closed ones. */
+  private readonly endings = { own: new Set<Promise<void>>(), spliced: new Set<Promise<void>>() };
   private role: PipeRole | null = null;
   private entrance: string | null = null;
   private isServing = false;
@@ -48,10 +52,11 @@ export class PipeSwitch {
     this.deps = deps;
   }
 
-  /** A guest calls this for each owner. Between two owners it keeps its address, so that its shards need not move. */
-  assume(role: PipeRole): void {
+  /** A guest calls this for each owner, and with null when that owner stops. */
+  assume(role: PipeRole | null): void {
     const { processId } = this;
     this.role = role;
+    if (role === null) return this.setEntrance(null);
     if (role.kind === "owner") {
       const entrance = `${processId}@${role.peerAddress}`;
       this.guests.publish(entrance);
@@ -85,7 +90,7 @@ export class PipeSwitch {
     else if (purpose !== "open") socket.destroy();
     else if (processId === this.processId) this.admit(socket);
     else if (this.guests.has(processId) && this.hasRoom())
-      this.track(splice(socket, this.guests.request(processId)));
+      track(this.endings.spliced, splice(socket, this.guests.request(processId)));
     else socket.destroy();
   }
 
@@ -99,9 +104,14 @@ export class PipeSwitch {
     this.pipes.clear();
   }
 
-  /** Resolves when all pipes have delivered their last bytes, and ended. */
-  async untilEnded(): Promise<void> {
-    await Promise.all(this.endings);
+  /** Resolves when all pipes have ended, or their time is up. */
+  async untilEnded(timeoutMs: number): Promise<void> {
+    const wait = (endings: Set<Promise<void>>, limitMs: number): Promise<unknown> =>
+      Promise.race([Promise.all(endings), sleep(Math.min(limitMs, timeoutMs))]);
+    await Promise.all([
+      wait(this.endings.own, lastBytesWaitMs),
+      wait(this.endings.spliced, guestCallsWaitMs),
+    ]);
   }
 
   private setEntrance(entrance: string | null): void {
@@ -111,12 +121,7 @@ export class PipeSwitch {
   }
 
   private hasRoom(): boolean {
-    return this.endings.size < pipesMax;
-  }
-
-  private track(ending: Promise<void>): void {
-    this.endings.add(ending);
-    void ending.then(() => this.endings.delete(ending));
+    return this.endings.own.size + this.endings.spliced.size < pipesMax;
   }
 
   private admit(socket: Socket): void {
@@ -137,7 +142,7 @@ export class PipeSwitch {
       },
     });
     this.pipes.set(id, pipe);
-    this.track(pipe.ended);
+    track(this.endings.own, pipe.ended);
   }
 
   /** Null unless the process that the address names has accepted the pipe. */
@@ -157,4 +162,9 @@ export class PipeSwitch {
     socket?.destroy();
     return null;
   }
+}
+
+function track(endings: Set<Promise<void>>, ending: Promise<void>): void {
+  endings.add(ending);
+  void ending.then(() => endings.delete(ending));
 }

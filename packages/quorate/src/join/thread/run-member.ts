@@ -29,8 +29,7 @@ const retryMs = 20;
 const pingEveryMs = 1000;
 const silentPingsMax = 3;
 const repeatFailureMs = 2000;
-/** How long the thread stays for the last bytes of its pipes, and for callers to leave those of its guests. */
-const pipesWaitMs = 5000;
+/** How long an exit waits for the last bytes of pipes. */
 const pipesExitWaitMs = 200;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
@@ -133,7 +132,7 @@ export async function runMember(): Promise<void> {
     });
   }
   await directory.release();
-  await pipes.finish(exiting.signal.aborted ? pipesExitWaitMs : pipesWaitMs);
+  await pipes.finish(exiting.signal.aborted ? pipesExitWaitMs : Number.POSITIVE_INFINITY);
   outbox.flush();
   // This ends only the thread.
   process.exit();
@@ -202,6 +201,7 @@ async function runAsGuest(): Promise<boolean> {
     outbox.send({ kind: "health", status });
     if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls, shareDir: directory.folder });
   });
+  void upstream.ended.then(() => pipes.assume(null));
   context.reports.send = (report) => upstream.link.note(report);
   let ping: Note = {};
   void departure.promise.then((isLeaving) => {
