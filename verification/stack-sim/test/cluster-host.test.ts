@@ -161,7 +161,7 @@ test("timers fire with the user's inputs, also those that outlast the run, and e
 });
 
 test("a deploy that removes the command of a timer is a violation", async () => {
-  const next = shop.upgrade({ commands: { pay: shop.commands.pay } });
+  const next = shop.upgrade({ commands: { idle: () => undefined } });
   const workload = defineMachineWorkload(shop, ({ unique }) => ({ propose: "place", input: unique }));
   const { verdict } = await run(next, workload, { hasFaults: false });
   assert.match(describeVerdict(verdict), /violation of D11 .* the timer \S+ has not run its command expire/);
