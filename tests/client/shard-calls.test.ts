@@ -36,12 +36,13 @@ simulatedTest("a call has the same values and errors in its holder and from anot
       assert.equal(await outcomeOf(rooms.call("lobby", name as "where")), "unimplemented refused");
     assert.equal(await outcomeOf(rooms.call("lobby", "echo", () => 0)), "invalid refused");
     assert.equal(await outcomeOf(rooms.call("lobby", "echo", "x".repeat(2 ** 20))), "too-large refused");
-    // @ts-expect-error -- a generator needs `stream`
-    assert.equal(await outcomeOf(rooms.call("lobby", "count")), "invalid unknown");
-    // @ts-expect-error -- a plain method needs `call`
-    assert.equal(await outcomeOf(rooms.stream("lobby", "where").next()), "invalid unknown");
-    // @ts-expect-error -- the input is a string
-    (await rooms.call("lobby", "say", 1)) satisfies number;
+    assert.equal(await outcomeOf(rooms.call("lobby", "count" as "where")), "invalid unknown");
+    assert.equal(await outcomeOf(rooms.stream("lobby", "where" as "count").next()), "invalid unknown");
+    // The compiler checks these lines.
+    (await rooms.call("lobby", "say", "hello")) satisfies number;
+    false satisfies "count" extends Parameters<typeof rooms.call>[1] ? true : false;
+    false satisfies "where" extends Parameters<typeof rooms.stream>[1] ? true : false;
+    false satisfies [string, "say", number] extends Parameters<typeof rooms.call<"say">> ? true : false;
   }
   assert.deepEqual(events, ["a opens lobby"]);
 });

@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { randomStream } from "@quorate/testkit/random";
-import { type DeclaredEffects, defineMachine, type SharedCommandContext } from "../src/define-machine.ts";
+import {
+  type DeclaredEffects,
+  defineMachine,
+  type MachineSpec,
+  type MachineVersion,
+  type SharedCommandContext,
+} from "../src/define-machine.ts";
 import {
   ChangeBatch,
   ChangeState,
@@ -34,12 +40,20 @@ function apply(state: ChangeState, requests: readonly (Work | TaskStep)[], optio
       push: ({ list }, number: number) => list.push(number),
     },
   });
-  const batch = new ChangeBatch(state, {
+  const batch = batchOf(state, code, options);
+  for (const [at, request] of requests.entries())
+    batch.add("kind" in request ? request : encodeCommand({ name: "run", input: at }));
+  return commit(state, batch);
+}
+
+function batchOf(state: ChangeState, code: MachineVersion, options: Options = {}): ChangeBatch {
+  return new ChangeBatch(state, {
     ...{ code, newFields: [], ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idPrefix: "a" },
     ...{ idLifetimeMs: outcomeLifetimeMs, isFull: false, roomBytes: 2 ** 30, spareBytes: 0, ...options },
   });
-  for (const [at, request] of requests.entries())
-    batch.add("kind" in request ? request : encodeCommand({ name: "run", input: at }));
+}
+
+function commit(state: ChangeState, batch: ChangeBatch) {
   const entry = decodeChangeEntry(encodeChangeEntry(batch.entry({ proposer: "a", serial: 1, replica: "a" })));
   state.apply(entry);
   return decodeOutcomes(entry.outcomes).map((one) =>
@@ -201,22 +215,28 @@ test("a machine that every member runs rejects timers and effects", () => {
 
 test("a declared context types the calls, the timers' commands and the handlers", () => {
   type Context = SharedCommandContext<{ mail: { to: string }; ping: undefined }, { expire: string }>;
+  type Takes<Name extends "setTimer" | "emit", Values> =
+    Values extends Parameters<Context[Name]> ? true : false;
+  type IsAccepted<Commands> = Commands extends MachineSpec<object, Commands>["commands"] ? true : false;
   const place = (_: object, id: string, { setTimer, emit }: Context): void => {
     setTimer(id, { afterMs: 1, command: "expire", input: id });
     emit("mail", { to: id });
     emit("ping");
-    // @ts-expect-error -- the input has another type
-    setTimer(id, { afterMs: 1, command: "expire", input: 1 });
-    // @ts-expect-error -- the command is not declared
-    setTimer(id, { afterMs: 1, command: "expier", input: id });
-    // @ts-expect-error -- the input is missing
-    emit("mail");
   };
   const shop = defineMachine({ initial: {}, commands: { place, expire: (_, id: string) => id } });
-  // @ts-expect-error -- the timer's command takes a number
-  defineMachine({ initial: {}, commands: { place, expire: (_: object, id: number) => id } });
-  // @ts-expect-error -- the timer's command is missing
-  shop.upgrade({ commands: { place } });
+  // The compiler checks these lines.
+  false satisfies Takes<"setTimer", [string, { afterMs: 1; command: "expire"; input: number }]>;
+  false satisfies Takes<"setTimer", [string, { afterMs: 1; command: "expier"; input: string }]>;
+  false satisfies Takes<"emit", ["mail"]>;
+  false satisfies IsAccepted<{ place: typeof place; expire: (state: object, id: number) => void }>;
+  false satisfies IsAccepted<{ place: typeof place }>;
   const effects: DeclaredEffects<typeof shop.commands> = { mail: { to: "a" }, ping: undefined };
-  assert.deepEqual([effects.mail.to, shop.upgrade({ commands: { ...shop.commands } }).version], ["a", 2]);
+  const state = newState();
+  const batch = batchOf(state, shop.upgrade({ commands: { ...shop.commands } }));
+  batch.add(encodeCommand({ name: "place", input: "a" }));
+  commit(state, batch);
+  const [, ...emitted] = state.tasks
+    .list()
+    .map(({ name, input }) => [name, readValue(new ByteReader(input))]);
+  assert.deepEqual(emitted, Object.entries(effects));
 });

@@ -25,10 +25,10 @@ type MethodContext = { readonly signal: AbortSignal };
  * What `open` returns: a plain object or an instance of a class. A method takes one input, and a context whose signal is aborted when its
  * caller cancels or its object must stop. An async generator is a stream. `Symbol.asyncDispose` or `Symbol.dispose` is called at the end.
  */
-export type ShardMethods = Record<string, (input: never, context: MethodContext) => unknown> | object;
+export type ShardMethods = UntypedMethods | object;
 
 /** The methods for a process that only calls, unless it names their type. */
-export type UntypedMethods = Record<string, (input: unknown, context: MethodContext) => unknown>;
+export type UntypedMethods = Record<string, (input: never, context: MethodContext) => unknown>;
 
 /** Options of `shards`. */
 export type ShardsOptions = {
@@ -75,7 +75,9 @@ export type ShardHolderInfo = {
 type Input<Method> = Method extends (...values: infer Values) => unknown
   ? Values extends []
     ? undefined
-    : Values[0]
+    : [Values[0]] extends [never]
+      ? unknown
+      : Values[0]
   : never;
 type Output<Method> = Method extends (...values: never) => infer Result ? Awaited<Result> : never;
 type Item<Method> = Output<Method> extends AsyncIterable<infer Value> ? Value : unknown;
