@@ -3,14 +3,14 @@
  */
 
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { Subprocess, until } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { isDrill } from "../support/drill.ts";
-import { runCommand } from "../support/run-client-command.ts";
+import { buildRelease, type Deployment, deploy, quorate } from "../support/example-replicas.ts";
 
 const example = resolve(import.meta.dirname, "../../examples/seat-booking");
 const { kills, callers, ordersPerStep } = isDrill
@@ -46,59 +46,11 @@ type Seat = { readonly guest: string; readonly bookedAtMs: number; readonly vers
 const showOf = (order: number): number => Math.floor(order / 50);
 const guestOf = (order: number): string => `${order} `.padEnd(isDrill ? 100 : 1000, "x");
 
-async function quorate(args: readonly string[], dataDir: string): Promise<string> {
-  const { code, stdout, stderr } = await runCommand([...args, `--endpoints=replica://${dataDir}`]);
-  assert.equal(code, 0, stderr);
-  return stdout;
-}
-
 /** In a process of its own, because the callers keep this one busy. */
 async function snapshot(...args: string[]): Promise<void> {
   await using command = new Subprocess([process.execPath, program, "snapshot", ...args]);
   assert.equal((await command.ended).code, 0, command.output);
 }
-
-async function deploy(context: TestContext) {
-  const all: Subprocess[] = [];
-  context.after(() => Promise.all(all.map((one) => one.stop())));
-  const [folder, peerPorts, ports] = [scratch(context), await freePorts(3), await freePorts(3)];
-  const replicas = ports.map((port, at) => ({
-    url: `http://127.0.0.1:${port}`,
-    dataDir: join(folder, `data-${at}`),
-    process: undefined as unknown as Subprocess,
-    listening: Promise.resolve(""),
-    start(release: string): Promise<string> {
-      const env = {
-        ...{ PEERS: peerPorts.map((each) => `127.0.0.1:${each}`).join(), SECRET: "a secret of some length" },
-        ...{ PORT: `${port}`, PEER_PORT: `${peerPorts[at]}`, DATA_DIR: this.dataDir },
-      };
-      this.process = new Subprocess([process.execPath, "--import", blocker, join(release, "app.ts")], {
-        env: { ...process.env, ...env },
-      });
-      all.push(this.process);
-      return (this.listening = this.process.line("listening"));
-    },
-  }));
-  const at = (number: number) => replicas[number % replicas.length] ?? assert.fail();
-  const started = Promise.all(replicas.map((replica) => replica.start(example)));
-  await Promise.all(replicas.map((replica) => replica.process.line("quorate init")));
-  await quorate(["init"], at(0).dataDir);
-  await started;
-  /** The position of the leader among the replicas, and its term. */
-  const leadership = () =>
-    until(async () => {
-      for (const [leader, { dataDir }] of replicas.entries()) {
-        const [{ Status }] = JSON.parse(await quorate(["endpoint", "status", "-w", "json"], dataDir)) as [
-          { Status: { header: { member_id: number }; leader?: number; raftTerm: number } },
-        ];
-        if (Status.leader === Status.header.member_id) return { leader, term: Status.raftTerm };
-      }
-      return null;
-    });
-  return { folder, replicas, at, leadership };
-}
-
-type Deployment = Awaited<ReturnType<typeof deploy>>;
 
 /** Books until `stop`. A caller without a response repeats its order at the next replica. */
 function startLoad(context: TestContext, { at, replicas }: Deployment) {
@@ -162,26 +114,15 @@ async function checkSeats({ replicas }: Deployment, orders: number, expected: Ma
   return found.size;
 }
 
-function buildVersion2(folder: string): string {
-  const release = join(folder, "release");
-  mkdirSync(join(release, "node_modules"), { recursive: true });
-  symlinkSync(resolve(example, "../node_modules/quorate"), join(release, "node_modules/quorate"));
-  symlinkSync(resolve(example, "../../node_modules/fastify"), join(release, "node_modules/fastify"));
-  copyFileSync(resolve(example, "../package.json"), join(release, "package.json"));
-  copyFileSync(join(example, "app.ts"), join(release, "app.ts"));
-  writeFileSync(join(release, "booking.ts"), version2);
-  return release;
-}
-
 test("seat booking: the example has at most 40 lines", () => {
   const text = ["booking.ts", "app.ts"].map((file) => readFileSync(join(example, file), "utf8")).join("");
   assert.ok(text.trimEnd().split("\n").length <= 40);
 });
 
 test("seat booking: three processes keep each acknowledged order exactly once", async (context) => {
-  const deployment = await deploy(context);
+  const deployment = await deploy(context, example, { nodeFlags: ["--import", blocker] });
   const { folder, replicas, at, leadership } = deployment;
-  const release = buildVersion2(folder);
+  const release = buildRelease(example, folder, "booking.ts", version2);
 
   await context.test("a block of 500 ms in the leader's application causes no election", async () => {
     // A busy machine can cause an election too. A member on the application's thread loses its leadership in most blocks.
