@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 
 const install = `
   mock.timers.enable({ now: new Date("2030-01-01T01:00:00Z") });
@@ -148,3 +148,47 @@ test("fake timers end the wait for a lock, although its holder releases right af
   );
   assert.equal(stdout, "lock-timeout\n");
 });
+
+const shop = `
+  import { mock } from "node:test";
+  const { defineMachine, join } = await import("@quorate/quorate");
+  const orders = defineMachine({
+    initial: {},
+    commands: {
+      browse() {},
+      place: (_, id, { setTimer }) => setTimer(id, { afterMs: 900_000, command: "expire", input: id }),
+      expire: (_, id, { emit }) => emit("mail", id),
+    },
+  });
+  const dataDir = process.argv[1];
+  const cluster = await join({ dataDir });
+  const mailed = Promise.withResolvers();
+  const shop = await cluster.machine("shop", orders, { effects: { mail: mailed.resolve } });`;
+const place = `await shop.propose("place", "order");`;
+const enable = (now = "0") => `mock.timers.enable({ apis: ["setTimeout", "Date"], now: ${now} });`;
+
+for (const [when, steps] of [
+  ["from 1970, as by default", enable() + place],
+  ["from before the machine's time", `await shop.propose("browse"); ${enable("Date.now() - 1e9")}${place}`],
+  ["after the timer was set", `${place} await shop.read(() => null); ${enable("Date.now()")}`],
+  [
+    "beside a newer replica",
+    `${enable()} const other = await join({ dataDir }); await other.machine("shop", orders); ${place}`,
+  ],
+] as const)
+  test(`fake timers ${when}: a machine's timer fires as soon as they reach its time`, async (context) => {
+    const text = `
+      ${shop} ${steps}
+      mock.timers.tick(900_000);
+      // Less than the period of a machine's regular probe, which would find the timer too.
+      const signal = AbortSignal.timeout(4_000);
+      signal.onabort = () => mailed.resolve("nothing");
+      console.log(await mailed.promise);
+      process.exit();`;
+    const args = ["--input-type=module", "--eval", text, scratch(context)];
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      cwd: import.meta.dirname,
+      timeout: 60_000,
+    });
+    assert.equal(stdout, "order\n");
+  });

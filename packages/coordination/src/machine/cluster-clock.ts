@@ -9,6 +9,7 @@ import { hasFakeDate } from "@quorate/etcd-client/fake-timers";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
 import { readMembersTimeMs } from "../members-time.ts";
+import type { LocalState } from "./local-state.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
 
@@ -22,6 +23,8 @@ export class ClusterClock {
   private latest: Check | null = null;
   /** Since when this replica's clock has seemed too far ahead of the others', by the monotonic clock. */
   private doubtedSinceMs: number | null = null;
+  /** What is added to a test's fake `Date`, so that it is not behind the machine's time. */
+  private fakeLagMs = 0;
 
   constructor(context: MachineContext, replicas: RunningReplicas) {
     this.context = context;
@@ -81,7 +84,7 @@ export class ClusterClock {
     const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others.map(clockOf)]));
     if (wallMs <= agreedMs + clockSkewMsMax) {
       this.rest();
-      return Math.max(1, wallMs, agreedMs);
+      return Math.max(1, wallMs + (this.hasFakeDate ? this.fakeLagMs : 0), agreedMs);
     }
     if (this.doubtedSinceMs === null) this.replicas.publish();
     const sinceMs = (this.doubtedSinceMs ??= nowMs);
@@ -97,7 +100,15 @@ export class ClusterClock {
 
   /** About what {@link stampMs} would return, without asking anybody. */
   estimateMs(): number {
-    return this.context.coordinator.wallMs() - (this.isTestTime ? 0 : (this.latest?.errorMs ?? 0));
+    const wallMs = this.context.coordinator.wallMs();
+    if (this.hasFakeDate) return wallMs + this.fakeLagMs;
+    return wallMs - (this.isTestTime ? 0 : (this.latest?.errorMs ?? 0));
+  }
+
+  /** Called when the state has changed. A fake `Date` often begins in the past, and timers must follow it although `nowMs` never goes back. */
+  noteState({ nowMs, tasks }: LocalState): void {
+    if (tasks.size > 0 && this.hasFakeDate)
+      this.fakeLagMs = Math.max(this.fakeLagMs, nowMs - this.context.coordinator.wallMs());
   }
 
   /** Called when no command waits. */
@@ -105,9 +116,14 @@ export class ClusterClock {
     this.doubtedSinceMs = null;
   }
 
-  /** The `clock` option, or a fake `Date` around `join()`, is unrelated to the members' time. */
-  private get isTestTime(): boolean {
+  /** Whether a test controls `Date` around `join()`. */
+  get hasFakeDate(): boolean {
     const { clock, caller } = this.context.coordinator;
-    return clock !== systemClock || (caller.settings.isEmbedded === true && hasFakeDate(clock));
+    return caller.settings.isEmbedded === true && hasFakeDate(clock);
+  }
+
+  /** The `clock` option, or a fake `Date`, is unrelated to the members' time. */
+  private get isTestTime(): boolean {
+    return this.context.coordinator.clock !== systemClock || this.hasFakeDate;
   }
 }

@@ -147,6 +147,7 @@ export class Proposer {
 
   /** Called for each entry that this replica applies. */
   noteEntry({ proposer, serial, outcomes }: Omit<AppliedEntry, "effects">): void {
+    if (this.follower.state !== null) this.clusterClock.noteState(this.follower.state);
     if (proposer !== this.replicas.proposer) return;
     const sent = this.sent.get(serial);
     this.sent.delete(serial);
@@ -158,7 +159,9 @@ export class Proposer {
   }
 
   /** Called when the state was loaded, perhaps from a checkpoint that contains an attempt. */
-  noteLoad({ ledger }: LocalState): void {
+  noteLoad(state: LocalState): void {
+    this.clusterClock.noteState(state);
+    const { ledger } = state;
     const { proposer } = this.replicas;
     const row = ledger.lastBatchOf(proposer);
     if (row !== undefined)

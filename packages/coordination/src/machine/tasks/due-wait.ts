@@ -9,6 +9,7 @@
 import { onAbort } from "@quorate/etcd-client/abort";
 import { setWaitTimer, wallSleepMs } from "@quorate/etcd-client/fake-timers";
 import { pause, timerMsMax } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { DueQueue, TaskKind, TaskTable } from "@quorate/machine";
 import { ChangeReplica } from "../change-replica.ts";
 import type { ClusterClock } from "../cluster-clock.ts";
@@ -38,6 +39,7 @@ export type DueTasks = {
 const takeOverMs = 400;
 const rankMax = 5;
 const checkRetryMs = 1_000;
+const firstSleepMs = 100;
 
 /** The state, while it is current and this replica's code can use it. */
 export function usableState({ follower }: Pick<TaskDeps, "follower">): ChangeReplica | null {
@@ -74,10 +76,13 @@ export async function untilDue(
     for (const [name, { first }] of findQueues()) {
       const newer = replicas.serving.slice(replicas.serving.findIndex(({ isSelf }) => isSelf) + 1);
       const rank = Math.min(rankMax, newer.filter((one) => canRun(one, kind, name)).length);
-      wakeMs = Math.min(wakeMs, (first?.dueMs ?? 0) + rank * takeOverMs);
+      // Fake time would not pass while this replica waits for another.
+      wakeMs = Math.min(wakeMs, (first?.dueMs ?? 0) + (clusterClock.hasFakeDate ? 0 : rank * takeOverMs));
     }
     return wakeMs;
   };
+  // A test may install a fake Date just after it has set a timer. Sleeps that double notice that soon, and cost an idle machine nothing.
+  let sleep = { wakeMs: Number.NaN, limitMs: 0 };
   while (!stopping.aborted && !context.serving.aborted) {
     const wakeMs = findWakeMs();
     if (Number.isFinite(wakeMs) && clusterClock.isCheckDue) {
@@ -93,7 +98,9 @@ export async function untilDue(
       isOver = true;
       context.notify();
     };
-    const sleepMs = wallSleepMs(clock, Math.min(wakeMs - nowMs, timerMsMax));
+    const firstMs = clock === systemClock ? firstSleepMs : timerMsMax;
+    sleep = { wakeMs, limitMs: wakeMs === sleep.wakeMs ? Math.min(2 * sleep.limitMs, timerMsMax) : firstMs };
+    const sleepMs = wallSleepMs(clock, Math.min(wakeMs - nowMs, sleep.limitMs));
     const cancel = Number.isFinite(wakeMs) ? setWaitTimer(clock, wake, sleepMs, 0) : null;
     const forget = onAbort(stopping, wake);
     // The regular probe of the log also ends a sleep through which a clock has jumped.
