@@ -31,7 +31,10 @@ export function contextWithoutTasks(fields: {
   readonly index: number;
   readonly nowMs?: number;
 }): SharedCommandContext {
-  return Object.defineProperties(fields, rejections) as SharedCommandContext;
+  // Each member pays for this in each command, and `defineProperties` takes almost twice as long.
+  Object.defineProperty(fields, "setTimer", rejections.setTimer);
+  Object.defineProperty(fields, "clearTimer", rejections.clearTimer);
+  return Object.defineProperty(fields, "emit", rejections.emit) as SharedCommandContext;
 }
 
 /** What a command needs to leave tasks. */
