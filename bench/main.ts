@@ -67,6 +67,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     start: ["start-up time, from the sources and from the build", "[--rounds N]"],
     storage: ["the write-ahead log", "[DIRECTORY]"],
     store: ["the key-value store on both backends", "[--keys N] [--dir PATH] [--million | --churn MINUTES]"],
+    timers: ["the timers and effects of cluster.machine", "[--only REGEXP] [--rounds N] [--timers N]"],
     tracing: ["the CPU time of a write with and without tracing", ""],
     transport: ["the peer codec and a TCP link", "[SECONDS]"],
     typed: ["snapshots and migrations of a typed machine", "[--records LIST]"],
