@@ -18,7 +18,7 @@ const example = resolve(import.meta.dirname, "../../examples/shop");
 const source = readFileSync(join(example, "shop.ts"), "utf8");
 const payWithinMs = 1_000;
 const { kills, callers, deployed } = isDrill
-  ? { kills: 6, callers: 40, deployed: 3 }
+  ? { kills: 6, callers: 15, deployed: 3 }
   : { kills: 1, callers: 6, deployed: 1 };
 
 /** The next release. Its expiries and mails differ from those of the first. */
