@@ -254,3 +254,21 @@ simulatedTest("a method that returns after a pause longer than the TTL has no re
   rig.stall(12_000);
   assert.equal(await running, "lost unknown");
 });
+
+simulatedTest("a call whose refusal arrives after the move stays ahead of a later call", async (rig) => {
+  const { start, caller, logs, wait } = await setUpRooms(rig);
+  const [a, { rooms, links }] = [await start("a", { keys: ["x"] }), await caller()];
+  await rooms.call("x", "where");
+  await start("b", { keys: ["x"] });
+  await wait(200);
+  const running = a.rooms.call("x", "linger", 800);
+  await wait(10);
+  const sockets = [...links.connections].map((socket) => socket.pause());
+  const first = rooms.call("x", "say", "first");
+  await Promise.all([running, a.rooms.stop()]);
+  await rig.until(() => rooms.holder("x")?.replica === "b");
+  const second = rooms.call("x", "say", "second");
+  for (const socket of sockets) socket.resume();
+  await Promise.all([first, second]);
+  assert.deepEqual(logs.get("x"), ["first", "second"]);
+});
