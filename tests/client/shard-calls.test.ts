@@ -272,3 +272,13 @@ simulatedTest("a call whose refusal arrives after the move stays ahead of a late
   await Promise.all([first, second]);
   assert.deepEqual(logs.get("x"), ["first", "second"]);
 });
+
+simulatedTest("a closed client keeps no link that arrives later", async (rig) => {
+  const { start, caller, wait } = await setUpRooms(rig);
+  const [a, { rooms }] = [await start("a", { keys: ["x"] }), await caller()];
+  await rig.until(() => rooms.holder("x"));
+  a.client.destroy();
+  assert.equal(await outcomeOf(rooms.call("x", "where", undefined, { timeoutMs: 500 })), "timeout refused");
+  await wait(1_000);
+  assert.equal(a.links.connections.size, 0);
+});

@@ -58,7 +58,9 @@ export class Switchboard implements Destination {
         const link = new IncomingLink(coordinator, pipe, this, () => 3_000 * this.ttlSeconds);
         incoming.add(link);
         void link.closed.then(() => incoming.delete(link));
-        if (this.isLeaving) link.sayBye();
+        const isClosed = coordinator.caller.lifetime.aborted;
+        if (this.isLeaving || isClosed) link.sayBye();
+        if (isClosed) link.wire.close();
         else if (links.address === null) link.retire();
         return link.wire;
       },
