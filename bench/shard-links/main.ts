@@ -49,7 +49,7 @@ async function measure(load: Load, length: number): Promise<string[]> {
 
 try {
   await Promise.all(
-    ports.map((port, at) =>
+    ports.map(async (port, at) =>
       replicas[at]?.call("start", { ports, port, dataDir: join(folder, `${port}`) }, heartbeatMs),
     ),
   );

@@ -46,6 +46,7 @@ setInterval(() => {
 
 const channel = new BroadcastChannel("probes");
 channel.addEventListener("message", () => {
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a channel has no origin
   channel.postMessage({ gapsMs, busyMs: busyMs.percentiles(), voteRequests } satisfies ThreadReport);
   [gapsMs, busyMs, voteRequests] = [[], new DurationSample(), 0];
 });

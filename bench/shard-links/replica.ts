@@ -41,6 +41,7 @@ function keysOf(isLocal: boolean): string[] {
 }
 
 async function readProbes(): Promise<ThreadReport> {
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a channel has no origin
   probes.postMessage(null);
   const [{ data }] = (await once(probes, "message")) as [{ readonly data: ThreadReport }];
   return data;

@@ -347,7 +347,7 @@ export class TcpTransport implements Transport {
     this.requests.failAll("the transport was closed");
     for (const peer of this.peersById.values()) this.removePeer(peer, "the transport is closing");
     for (const [socket, isKept] of this.tunnels) if (!isKept) socket.destroy();
-    const closing = [...this.sending, this.receivers?.close()];
+    const closing = [...this.sending, this.receivers?.close() ?? Promise.resolve()];
     // The port is free at once, but the acceptor's promise waits for all connections.
     const released = this.acceptor.close();
     await Promise.all([...this.tunnels.values()].includes(true) ? closing : [...closing, released]);
