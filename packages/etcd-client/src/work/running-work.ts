@@ -16,7 +16,28 @@ export const patienceMs = 5_000;
 
 const checkEveryMsMax = 200;
 const othersPollMs = 20;
-let callCount = 0;
+
+/** A function whose name is in the trace of whatever its work awaits. It runs one callback at a time. */
+type NamedCaller = <Result>(work: () => Result | Promise<Result>, onEnd: () => void) => Promise<Result>;
+
+/** Naming a function costs more than a short callback, so some are kept for the next ones. */
+const idleCallers: { readonly name: string; readonly call: NamedCaller }[] = [];
+const idleCallersMax = 256;
+let callerCount = 0;
+
+function createCaller(): (typeof idleCallers)[number] {
+  const call: NamedCaller = async (work, onEnd) => {
+    try {
+      return await work();
+    } finally {
+      onEnd();
+      if (idleCallers.length < idleCallersMax) idleCallers.push(caller);
+    }
+  };
+  const caller = { name: `quorateWork${++callerCount}`, call };
+  Object.defineProperty(call, "name", { value: caller.name });
+  return caller;
+}
 
 /** A schedule, a singleton, or one call of `run` or `withLock`. */
 export type WorkOwner = { stop(): Promise<void> };
@@ -98,7 +119,7 @@ export class RunningWork {
     work: () => Result | Promise<Result>,
     givenUp?: Promise<unknown>,
   ): Promise<Result> {
-    const name = `quorateWork${++callCount}`;
+    const { name, call } = idleCallers.pop() ?? createCaller();
     const callback = {
       kind,
       owner,
@@ -108,20 +129,16 @@ export class RunningWork {
     };
     const context: Context = { callback };
     const forget = (): void => {
+      // The second time, the name may be another callback's.
+      if (context.callback === null) return;
       context.callback = null;
-      if (this.callbacks.delete(name) && kind === "job") this.jobCount--;
-    };
-    const caller = async (): Promise<Result> => {
-      try {
-        return await this.contexts.run(context, work);
-      } finally {
-        forget();
-      }
+      this.callbacks.delete(name);
+      if (kind === "job") this.jobCount--;
     };
     this.callbacks.set(name, callback);
     if (kind === "job") this.jobCount++;
     void givenUp?.then(forget);
-    return Object.defineProperty(caller, "name", { value: name })();
+    return call(() => this.contexts.run(context, work), forget);
   }
 
   /** Resolves to the milliseconds that a job of `owner` has spent waiting for other work, which extend its time to stop. */
