@@ -79,16 +79,23 @@ export function refuse(reply: Reply, onReply: (reply: Reply) => void): Exchange 
   return { ...endedExchange, withdraw, cancel: withdraw };
 }
 
+/** Growing a new buffer for each value would cost more than its encoding. */
+let spareWriter: ByteWriter | null = null;
+
 /** Encodes an input, a result or an item. Throws ClientError `invalid`, `too-large`. */
 export function encodeValue(name: string, value: unknown): Uint8Array {
-  const writer = new ByteWriter();
+  // A getter of the value may make a call of its own.
+  const writer = spareWriter ?? new ByteWriter({ capacityBytes: 4_096 });
+  spareWriter = null;
   let fits: boolean;
   try {
     fits = new Encoder(writer, [[name, value]]).writeAll(valueBytesMax);
   } catch (cause) {
     throw new ClientError("invalid", messageOf(cause).replace("replicated", "sent"), { cause });
   }
-  if (fits) return writer.view();
+  const bytes = fits ? writer.copy() : null;
+  spareWriter = writer.reset();
+  if (bytes !== null) return bytes;
   throw new ClientError("too-large", `${name} exceeds 1 MiB`, {
     remedy: "send it in parts, or pass a reference to it",
   });

@@ -2,6 +2,7 @@
  * The holder's end of a link from another process.
  */
 
+import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
 import type { ByteReader } from "@quorate/foundation/record-reader";
 import type { Coordinator } from "../../coordinator.ts";
 import { type Destination, type Exchange, encodeValue, failed, type Reply } from "../exchange.ts";
@@ -14,7 +15,7 @@ export class IncomingLink {
   /** Resolves when the link has ended. */
   readonly closed: Promise<void>;
   private readonly destination: Destination;
-  private readonly exchanges = new Map<number, Exchange>();
+  private readonly exchanges = new ShortLivedMap<number, Exchange>();
   private hasSaidBye = false;
 
   constructor(coordinator: Coordinator, pipe: Pipe, destination: Destination, silenceMsMax: () => number) {
@@ -24,8 +25,7 @@ export class IncomingLink {
     this.wire = new Wire(coordinator, {
       onFrame: (kind, number, fields) => this.receive(kind, number, fields),
       onClose: () => {
-        for (const exchange of this.exchanges.values()) exchange.cancel();
-        this.exchanges.clear();
+        for (const number of this.exchanges.keys()) this.take(number)?.cancel();
         resolve();
       },
       isBusy: () => this.exchanges.size > 0,
@@ -37,12 +37,12 @@ export class IncomingLink {
   /** Takes no further request, so that the caller can send elsewhere whatever is on its way. The caller then closes the link. */
   sayBye(): void {
     this.hasSaidBye = true;
-    for (const [number, exchange] of this.exchanges) {
-      if (exchange.withdraw()) continue;
+    for (const number of this.exchanges.keys()) {
+      const exchange = this.take(number);
+      if (exchange === undefined || exchange.withdraw()) continue;
       exchange.cancel();
       this.wire.send(frameOf(number, failed("lost", "its holder has closed", "unknown")));
     }
-    this.exchanges.clear();
     this.wire.send({ kind: FrameKind.bye, number: 0 });
   }
 
@@ -51,13 +51,16 @@ export class IncomingLink {
     this.wire.send({ kind: FrameKind.retire, number: 0 });
   }
 
+  private take(number: number): Exchange | undefined {
+    const exchange = this.exchanges.get(number);
+    this.exchanges.delete(number);
+    return exchange;
+  }
+
   private receive(kind: number, number: number, fields: ByteReader): void {
     const { exchanges } = this;
     if (kind === FrameKind.widen) return exchanges.get(number)?.widen(fields.varint());
-    if (kind === FrameKind.cancel) {
-      exchanges.get(number)?.cancel();
-      return void exchanges.delete(number);
-    }
+    if (kind === FrameKind.cancel) return this.take(number)?.cancel();
     if ((kind !== FrameKind.call && kind !== FrameKind.stream) || this.hasSaidBye) return;
     const request = {
       token: fields.varint(),

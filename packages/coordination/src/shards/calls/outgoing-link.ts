@@ -2,6 +2,7 @@
  * The caller's end of a link to another process.
  */
 
+import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
 import type { ByteWriter } from "@quorate/foundation/bytes";
 import type { ByteReader } from "@quorate/foundation/record-reader";
 import type { Coordinator } from "../../coordinator.ts";
@@ -35,7 +36,7 @@ export class OutgoingLink implements Destination {
   /** A retired link is given no further request. It closes when only running streams are left, which then resume or fail. */
   isRetired = false;
   private readonly wire: Wire;
-  private readonly pending = new Map<number, Pending>();
+  private readonly pending = new ShortLivedMap<number, Pending>();
   private count = 0;
   private hasHeardBye = false;
 
@@ -120,9 +121,9 @@ export class OutgoingLink implements Destination {
 
   private endAll(): void {
     const broken = failed("unavailable", "the link to its holder has broken", "unknown");
-    // A reply may withdraw later requests.
-    for (const [number, { frame, onReply }] of this.pending) {
-      this.pending.delete(number);
+    for (const { frame, onReply } of this.pending.values()) {
+      // A reply may withdraw later requests.
+      if (!this.pending.delete(frame.number)) continue;
       onReply(this.hasHeardBye ? moved : this.wire.unsent.has(frame) ? { kind: "unsent" } : broken);
     }
   }

@@ -7,6 +7,7 @@ import { withinText } from "@quorate/etcd-client/call-failure";
 import { canceledError } from "@quorate/etcd-client/endpoint";
 import { asUnknown, ClientError, closedError } from "@quorate/etcd-client/error";
 import { setWaitDeadline } from "@quorate/etcd-client/fake-timers";
+import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
 import { isError, setDeadline } from "@quorate/foundation";
 import { reviveError } from "@quorate/machine";
 import type { Coordinator } from "../../coordinator.ts";
@@ -48,8 +49,8 @@ export class ShardCaller implements LaneDeps {
   private readonly coordinator: Coordinator;
   private readonly view: ShardView;
   private readonly board: Switchboard;
-  private readonly lanes = new Map<string, Lane>();
-  private readonly started = new Map<Traveller, Started>();
+  private readonly lanes = new ShortLivedMap<string, Lane>();
+  private readonly started = new ShortLivedMap<Traveller, Started>();
   /** The requests up to this number are older than the latest read of the store. */
   private confirmedNumber = 0;
   private isConfirming = false;
@@ -131,13 +132,13 @@ export class ShardCaller implements LaneDeps {
 
   /** Sends what can be sent, and ends what cannot. */
   advance(): void {
-    for (const lane of [...this.lanes.values()]) lane.advance();
+    for (const lane of this.lanes.values()) lane.advance();
   }
 
   /** Ends the streams, and resolves when the calls have ended, or after `requestTimeoutMs`. */
   async drain(): Promise<void> {
     this.endAll(
-      [...this.started.keys()].filter(({ isStream }) => isStream),
+      this.started.keys().filter(({ isStream }) => isStream),
       closedError(),
     );
     this.advance();

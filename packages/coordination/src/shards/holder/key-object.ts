@@ -33,7 +33,8 @@ const restartLimits = { firstMs: 500, maxMs: 30_000, jitter: 0.2 };
 /** Opens a key's object when it is needed, runs its calls one at a time, and disposes of it. */
 export class KeyObject {
   readonly key: string;
-  readonly queue = new Set<Invocation>();
+  /** An empty one is replaced, for the reason that `ShortLivedMap` gives. */
+  queue = new Set<Invocation>();
   private readonly host: Host;
   private readonly shard: ShardState;
   /** Resolves when the last object has ended; null before the first. */
@@ -200,6 +201,7 @@ export class KeyObject {
       if (iterator !== null) this.addStream(object, call, iterator);
       if (this.queue.size > 0) await turnIfDue(host);
     }
+    if (this.queue.size === 0) this.queue = new Set();
     this.usedMs = host.coordinator.clock.now();
     this.serving = null;
     shard.noteQuiet();
