@@ -47,6 +47,20 @@ simulatedTest("a call has the same values and errors in its holder and from anot
   assert.deepEqual(events, ["a opens lobby"]);
 });
 
+simulatedTest("many local callers without I/O let the event loop turn as often as one does", async (rig) => {
+  const { start } = await setUpRooms(rig);
+  const { rooms } = await start("a");
+  const keys = keysUpTo(64);
+  await Promise.all(keys.map((key) => rooms.call(key, "where")));
+  let calls = 0;
+  const callsBeforeTurn = new Promise<number>((resolve) => rig.clock.defer(() => resolve(calls)));
+  const callOften = async (key: string): Promise<void> => {
+    for (let left = 30; left > 0; left--, calls++) await rooms.call(key, "where");
+  };
+  await Promise.all(keys.map(callOften));
+  assert.ok((await callsBeforeTurn) < 400, `${await callsBeforeTurn} calls ran in one iteration`);
+});
+
 simulatedTest(
   "through a rolling deploy, every call runs once and in order, and a stream has no gap",
   async (rig) => {

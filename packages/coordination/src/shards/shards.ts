@@ -181,6 +181,7 @@ export class Shards<Methods> implements AsyncDisposable {
       counts,
       inOwnContext: AsyncLocalStorage.snapshot(),
       steps: 0,
+      turn: null,
     };
     const holder = new ShardHolder(host, { reception: board, meta, settleMs, names });
     const forget = list.follow(() => holder.replan());

@@ -31,4 +31,6 @@ export type Host = {
   readonly counts: { objects: number; claims: number };
   /** Counts the calls and items of all objects, which must let the event loop turn now and then. */
   steps: number;
+  /** The next iteration, while one is due. All objects wait for it, because any that went on would delay it. */
+  turn: Promise<void> | null;
 };

@@ -22,9 +22,14 @@ const stepsPerTurn = 256;
 
 /** Returns a promise if the caller must await the next iteration of the event loop. */
 export function turnIfDue(host: Host): Promise<void> | null {
-  return ++host.steps % stepsPerTurn === 0
-    ? new Promise((resolve) => host.coordinator.clock.defer(resolve))
-    : null;
+  if (host.turn === null && ++host.steps % stepsPerTurn === 0)
+    host.turn = new Promise((resolve) =>
+      host.coordinator.clock.defer(() => {
+        host.turn = null;
+        resolve();
+      }),
+    );
+  return host.turn;
 }
 
 /** Resolves when the method has returned: for a stream to its iterator, and otherwise to null. Never rejects. */
