@@ -38,8 +38,8 @@ function note(kind: Kind, results: Readonly<Record<string, number>>): void {
 /** The systems take turns, and the order reverses in every other round. */
 async function alternate(measure: (kind: Kind) => Promise<Record<string, number>>): Promise<void> {
   const kinds: Kind[] = hasRedis ? ["quorate", "redis"] : ["quorate"];
-  for (let round = 0; round < rounds; round++, kinds.reverse())
-    for (const kind of kinds) note(kind, await measure(kind));
+  for (let round = 0; round < rounds; round++)
+    for (const kind of round % 2 === 0 ? kinds : kinds.toReversed()) note(kind, await measure(kind));
 }
 
 function onNewFleets(measure: (fleet: Fleet) => Promise<Record<string, number>>): Promise<void> {

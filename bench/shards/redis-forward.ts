@@ -100,7 +100,8 @@ export async function startForward({ redisPort, packagesDir, port }: ForwardOpti
 
   return {
     async call(key, message) {
-      for (let [failures, endMs] = [0, nowMs() + timeoutMs]; nowMs() < endMs; failures++) {
+      const endMs = nowMs() + timeoutMs;
+      for (let failures = 0; nowMs() < endMs; failures++) {
         // The first repeat is immediate, because the cached owner has most likely released the key.
         if (failures > 1) await sleep(Math.min(retryMsMax, 2 ** failures));
         if (!owned.has(key) && !owners.has(key)) {

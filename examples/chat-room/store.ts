@@ -25,7 +25,7 @@ export function claimLog(room: string, token: number) {
   const texts = select.all({ room }).map(({ text }) => String(text));
   return {
     texts,
-    append(text: string): number {
+    append: (text: string): number => {
       check(insert.run({ room, token, number: texts.length, text }));
       return texts.push(text);
     },
