@@ -8,7 +8,7 @@ import { percentilesOf } from "../percentiles.ts";
 import type { Fleet } from "./fleet.ts";
 import { nowMs } from "./system.ts";
 
-const [callsPerSecond, streams, stepMs, settleMs] = [1_000, 64, 1_500, 15_000];
+const [callsPerSecond, streams, stepMs, settleMs] = [1_000, 64, 1_500, 30_000];
 let keySets = 0;
 
 /** New keys, one of each shard. */
