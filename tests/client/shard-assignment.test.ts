@@ -210,7 +210,7 @@ simulatedTest("shards rejects bad arguments, and a list beyond its limit", async
     { meta: "x".repeat(4096) },
   ])
     assert.throws(() => client.shards("a", open, options as never), { code: "invalid" });
-  assert.throws(() => client.shards("a", undefined as never), { code: "invalid" });
+  assert.throws(() => client.shards("a", undefined), { code: "invalid" });
   assert.throws(() => client.shards("a", open, { keys: keysUpTo(4097) }), { code: "too-large" });
   const all = [...keysUpTo(4095), "k".repeat(200)];
   const shards = client.shards("a", open, { keys: all });

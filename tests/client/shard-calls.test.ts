@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { ClientError } from "@quorate/client";
+import { Client, type ClientError, type Shards } from "@quorate/client";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { shardOf } from "../../packages/coordination/src/shards/shard-layout.ts";
 import { keysUpTo, setUpRooms } from "./shard-processes.ts";
@@ -10,7 +10,7 @@ import { keysUpTo, setUpRooms } from "./shard-processes.ts";
 const failureOf = (call: Promise<unknown>): Promise<ClientError> =>
   call.then(
     () => assert.fail("it has succeeded"),
-    (error: ClientError) => error,
+    (error: unknown) => error as ClientError,
   );
 const outcomeOf = async (call: Promise<unknown>): Promise<string> => {
   const { code, outcome } = await failureOf(call);
@@ -296,3 +296,86 @@ simulatedTest("a closed client keeps no link that arrives later", async (rig) =>
   await wait(1_000);
   assert.equal(a.links.connections.size, 0);
 });
+
+simulatedTest("more streams than calls may wait resume together, and calls pass meanwhile", async (rig) => {
+  const { start, caller } = await setUpRooms(rig);
+  const [a, { rooms }] = [await start("a"), await caller()];
+  await rooms.call("x", "say", "first");
+  const streams = keysUpTo(1_100).map(() => {
+    let seen = 0;
+    const stream = rooms.stream("x", "from", () => seen);
+    return () => stream.next().finally(() => seen++);
+  });
+  for (let at = 0; at < streams.length; at += 100)
+    await Promise.all(streams.slice(at, at + 100).map((next) => next()));
+  const seconds = Promise.all(streams.map((next) => next()));
+  await start("b");
+  await Promise.all([a.close(), rooms.call("x", "linger", 100).then(() => rooms.call("x", "say", "second"))]);
+  assert.deepEqual(new Set((await seconds).map(({ value }) => value)), new Set(["second"]));
+});
+
+simulatedTest("a disposal can call a key of its own shard, which then moves in time", async (rig) => {
+  const { caller } = await setUpRooms(rig);
+  const sibling =
+    keysUpTo(20_000).find((key) => shardOf("hash", key) === shardOf("hash", "lobby")) ?? assert.fail();
+  const left: string[] = [];
+  const start = async () => {
+    const { client, close } = await caller();
+    const shards: Shards<{ note(key?: string): void }> = client.shards("lobbies", ({ key }) => ({
+      note: (other?: string) => void (other && left.push(other)),
+      [Symbol.asyncDispose]: async () => (key === "lobby" ? undefined : shards.call("lobby", "note", key)),
+    }));
+    return { shards, close };
+  };
+  const a = await start();
+  for (const key of ["lobby", sibling, "other"]) await a.shards.call(key, "note");
+  await start();
+  const startMs = rig.clock.now();
+  await a.close();
+  assert.deepEqual(left.toSorted(), [sibling, "other"]);
+  assert.ok(rig.clock.now() - startMs < 2_000);
+});
+
+simulatedTest("a drain leaves slow calls that wait to the next holder, so none is aborted", async (rig) => {
+  const { start, caller, events, errors, wait } = await setUpRooms(rig);
+  const [a, { rooms }] = [await start("a"), await caller()];
+  const sibling =
+    keysUpTo(20_000).find((key) => shardOf("hash", key) === shardOf("hash", "x")) ?? assert.fail();
+  await rooms.call("x", "where");
+  const slow = rooms.call("x", "linger", 2_500);
+  await start("b");
+  const [startMs, closed] = [rig.clock.now(), a.close()];
+  await wait(400);
+  const backlog = keysUpTo(4).map(() => rooms.call(sibling, "linger", 1_800));
+  await closed;
+  assert.ok(rig.clock.now() - startMs < 3_000);
+  await Promise.all([slow, ...backlog]);
+  assert.deepEqual(
+    [events.filter((event) => event.endsWith(`opens ${sibling}`)), errors],
+    [[`b opens ${sibling}`], []],
+  );
+});
+
+simulatedTest(
+  "beyond their share of the memory, the objects that have been idle longest are closed",
+  async (rig) => {
+    const { caller } = await setUpRooms(rig);
+    const { client } = await caller();
+    // A budget with room for ten objects.
+    Object.defineProperty(Client.coordinatorOf(client).dataBudget, "limitBytes", { value: 4 * 10 * 4_500 });
+    const open = new Set<string>();
+    const gate = Promise.withResolvers<void>();
+    const shards = client.shards("many", ({ key }) => {
+      open.add(key);
+      return { touch: () => key, wait: () => gate.promise, [Symbol.dispose]: () => void open.delete(key) };
+    });
+    for (const key of keysUpTo(50)) for (const each of [key, "hot"]) await shards.call(each, "touch");
+    await rig.nextTurn();
+    assert.deepEqual([...open], ["hot", ...keysUpTo(50).slice(41)]);
+    const waiting = [...open].map((key) => shards.call(key, "wait"));
+    assert.equal(await outcomeOf(shards.call("new", "touch")), "busy refused");
+    gate.resolve();
+    await Promise.all(waiting);
+    assert.equal(await shards.call("new", "touch"), "new");
+  },
+);

@@ -454,7 +454,7 @@ test("a damaged entry, or one for another state, is never applied in silence to 
   ]);
   assert.throws(() => stateOf({ a: {} }).apply(entry), /refers to an object that the state lacks/);
   assert.throws(() => decodeChangeEntry(bytes.subarray(0, -1)), FormatError);
-  assert.throws(() => decodeChangeEntry(Uint8Array.of(3)), /format 3/);
+  assert.throws(() => decodeChangeEntry(Uint8Array.of(4)), /format 4/);
 });
 
 test("a command that compares a Set deeply gets the right result, and its changes count once", () => {

@@ -34,7 +34,7 @@ const newState = (): ChangeState => new ChangeState({ at: new Date(0), list: [] 
 /** Logs the requests as one entry, and returns their outcomes. */
 function apply(state: ChangeState, requests: readonly (Work | TaskStep)[], options: Options = {}) {
   const code = defineMachine({
-    initial: { at: new Date(0), list: [] } as State,
+    initial: newState().value as State,
     commands: {
       run: (value, at: number, context) => (requests[at] as Work)(context, value),
       push: ({ list }, number: number) => list.push(number),

@@ -17,6 +17,8 @@ export type Request = {
   readonly method: string;
   readonly input: Uint8Array;
   readonly isStream: boolean;
+  /** Whether the code of some object has made it, and so may keep that object's shard from moving. */
+  readonly isNested: boolean;
 };
 
 /** Why a call has failed, as plain data. `thrown` describes the error of the method or of `open`. */
@@ -53,7 +55,7 @@ export type Destination = { request(request: Request, onReply: (reply: Reply) =>
 export const valueBytesMax = 1024 * 1024;
 /** How far a stream's generator may be ahead of its reader. */
 export const windowBytes = 64 * 1024;
-/** Calls that may wait for one key, in its caller and again in its holder. */
+/** Calls that may wait for one key, in its caller and again in its holder. Streams do not count, because all resume at once after a move. */
 export const waitingMax = 1_000;
 /** The promises, closures and timer of a call. */
 export const callOverheadBytes = 1_500;

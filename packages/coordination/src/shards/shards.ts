@@ -12,6 +12,7 @@ import { readStream } from "./calls/read-stream.ts";
 import type { ShardCallOptions } from "./calls/shard-caller.ts";
 import { decodeValue, encodeValue } from "./exchange.ts";
 import type { Host, ShardHold } from "./holder/host.ts";
+import { ObjectPool } from "./holder/object-pool.ts";
 import { ShardHolder } from "./holder/shard-holder.ts";
 import { isKey, KeyList, type KeySource } from "./key-list.ts";
 import { ShardGroup } from "./shard-group.ts";
@@ -44,7 +45,7 @@ export type ShardsOptions = {
    * deploy moves most shards once, and a release that crashes at its start moves none. Default: 30,000.
    */
   readonly settleMs?: number;
-  /** How long an object stays open without calls or streams. `Infinity` sets no limit. It does not apply with `keys`. Default: 300,000. */
+  /** How long an object stays open without calls or streams. `Infinity` sets no limit. When memory is short, the one that has been idle longest closes earlier. It does not apply with `keys`. Default: 300,000. */
   readonly idleMs?: number;
   /** How long the shards of a process that has died stay without a holder. Default: `coordination.ttlSeconds`, which is 10. */
   readonly ttlSeconds?: number;
@@ -168,6 +169,7 @@ export class Shards<Methods> implements AsyncDisposable {
       subject: view.subject,
       stop: () => owner.stop().then(() => caller.advance()),
     });
+    board.owners.add(owner);
     board.serve();
     group.replaceHolders();
     const names = (): ReadonlySet<string> => list.names((key) => !view.isUnlisted(key));
@@ -175,6 +177,7 @@ export class Shards<Methods> implements AsyncDisposable {
       ...settings,
       coordinator,
       view,
+      pool: coordinator.share("shard objects", () => new ObjectPool(coordinator.dataBudget)),
       owner,
       open,
       report,

@@ -81,7 +81,7 @@ export function contextWithTasks(scope: TaskScope): SharedCommandContext {
       );
     if (typeof command !== "string" || !Object.hasOwn(commands, command))
       throw new TypeError(
-        `a timer's command must be one of ${Object.keys(commands).join(", ")}, not ${String(command)}`,
+        `a timer's command must be one of ${Object.keys(commands).join(", ")}, not ${command}`,
       );
     add(taskKey("timer", checkText("a timer's key", key)), command, input, Math.max(0, Math.ceil(afterMs)));
   };

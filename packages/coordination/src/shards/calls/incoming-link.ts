@@ -68,6 +68,7 @@ export class IncomingLink {
       shard: fields.exactText(),
       key: fields.exactText(),
       method: fields.exactText(),
+      isNested: fields.flag(),
       input: fields.rest(),
       isStream: kind === FrameKind.stream,
     };

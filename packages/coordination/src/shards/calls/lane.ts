@@ -14,7 +14,7 @@ export type Route = Pick<Request, "process" | "shard" | "token"> & {
 };
 
 /** A request in a lane. */
-export type Traveller = Pick<Request, "method" | "input" | "isStream"> & {
+export type Traveller = Pick<Request, "method" | "input" | "isStream" | "isNested"> & {
   /** Rises with each request. */
   readonly number: number;
   /** Null while it waits in the lane. */
@@ -35,6 +35,8 @@ export type LaneDeps = {
 export class Lane {
   readonly key: string;
   readonly waiting = new Set<Traveller>();
+  /** How many of its requests are calls. */
+  calls = 0;
   private readonly deps: LaneDeps;
   private readonly inFlight = new Set<Traveller>();
   /** That of the requests in flight. */
@@ -49,11 +51,12 @@ export class Lane {
     this.deps = deps;
   }
 
-  get size(): number {
+  private get size(): number {
     return this.waiting.size + this.inFlight.size;
   }
 
   add(traveller: Traveller): void {
+    this.calls += Number(!traveller.isStream);
     this.waiting.add(traveller);
     this.advance();
   }
@@ -61,6 +64,7 @@ export class Lane {
   /** Takes out a request that has ended, or a stream that has begun. */
   remove(traveller: Traveller): void {
     if (!this.waiting.delete(traveller) && !this.inFlight.delete(traveller)) return;
+    this.calls -= Number(!traveller.isStream);
     if (this.size === 0) this.deps.onEmpty(this);
     else if (this.inFlight.size === 0) this.advance();
   }
@@ -73,7 +77,7 @@ export class Lane {
     const isSame = route?.token === this.route?.token && route?.destination === this.route?.destination;
     // The link to a former holder may never open.
     if (!isSame)
-      for (const one of [...this.inFlight].reverse())
+      for (const one of [...this.inFlight].toReversed())
         if (one.exchange?.withdraw() === true) this.takeBack(one);
     const isClear = this.inFlight.size === 0 || (isSame && !this.isRewinding);
     if (route !== null && route.token !== this.refusedToken && isClear) this.sendAll(route);
@@ -89,11 +93,11 @@ export class Lane {
     [this.route, this.isRewinding] = [route, false];
     for (const traveller of travellers) {
       if (!traveller.accepts(route)) continue;
-      const { method, input, isStream } = traveller;
+      const { method, input, isStream, isNested } = traveller;
       waiting.delete(traveller);
       this.inFlight.add(traveller);
       traveller.exchange = destination.request(
-        { process, shard, token, key, method, input, isStream },
+        { process, shard, token, key, method, input, isStream, isNested },
         (reply) => {
           const isReturned =
             (reply.kind === "moved" || reply.kind === "unsent") && this.inFlight.has(traveller);

@@ -61,13 +61,13 @@ export class OutgoingLink implements Destination {
   }
 
   request(
-    { token, process, shard, key, method, input, isStream }: Request,
+    { token, process, shard, key, method, input, isStream, isNested }: Request,
     onReply: (reply: Reply) => void,
   ): Exchange {
     const { wire, pending } = this;
     const number = ++this.count;
     const writeFields = (writer: ByteWriter) =>
-      writer.varint(token).text(process).text(shard).text(key).text(method);
+      writer.varint(token).text(process).text(shard).text(key).text(method).flag(isNested);
     const frame = { kind: isStream ? FrameKind.stream : FrameKind.call, number, writeFields, payload: input };
     pending.set(number, { frame, onReply, hasStarted: false });
     wire.send(frame);

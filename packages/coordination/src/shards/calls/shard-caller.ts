@@ -81,7 +81,8 @@ export class ShardCaller implements LaneDeps {
         },
       );
     const lane = lanes.get(key) ?? new Lane(key, this);
-    if (lane.size >= waitingMax) throw busyError(`${waitingMax} calls are waiting for ${this.describe(key)}`);
+    if (!isStream && lane.calls >= waitingMax)
+      throw busyError(`${waitingMax} calls are waiting for ${this.describe(key)}`);
     const bytes = callOverheadBytes + input.length;
     coordinator.budget.take(bytes, "another call");
     const finish = (reply: Parameters<Receiver>[0]): void => {
@@ -105,6 +106,7 @@ export class ShardCaller implements LaneDeps {
       method,
       input,
       isStream,
+      isNested: this.board.isInObject(),
       exchange: null,
       onReply: (reply) => {
         if (reply.kind === "item") return receive(reply);

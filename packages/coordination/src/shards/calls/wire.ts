@@ -29,7 +29,7 @@ export const FrameKind = {
   widen: 5,
   /** The holder's process has lost its address, so the pipe will end soon. The caller closes it when its calls have ended. */
   retire: 6,
-  /** The first ordered kind. A request has a token, a process, a shard, a key, a method, and then its input. */
+  /** The first ordered kind. A request has a token, a process, a shard, a key, a method, a flag (nested), and then its input. */
   call: 32,
   stream: 33,
   result: 34,

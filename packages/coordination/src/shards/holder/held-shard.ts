@@ -1,8 +1,9 @@
 /**
  * One shard that this process holds, from its claim until it may pass on.
  *
- * A drain queues new calls, lets running ones finish, aborts the signal, refuses the queue and disposes of the objects. A running method
- * may await a call into its own shard, so after each second the drain admits the calls that wait for idle keys. After five it aborts the signal anyway.
+ * A drain queues new calls, lets running ones finish, stops the objects and disposes of them, and then refuses the queue. A method or a
+ * disposal may await a call into its own shard, so after each second the drain admits such nested calls, which may open an object again.
+ * After five seconds it aborts the signals anyway.
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
@@ -11,12 +12,12 @@ import type { Lease } from "@quorate/etcd-client/lease";
 import { patienceMs } from "@quorate/etcd-client/running-work";
 import { lostError } from "../../errors.ts";
 import { createHold, type Hold } from "../../hold.ts";
-import { failed, moved, type Reply, waitingMax } from "../exchange.ts";
+import { failed, moved, type Reply, type Request, waitingMax } from "../exchange.ts";
 import { type ProcessRecord, shardKeys } from "../shard-layout.ts";
 import type { KnownHold } from "../shard-view.ts";
 import type { Host } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
-import { KeyObject, objectBytes, type ShardState } from "./key-object.ts";
+import { KeyObject, type ShardState } from "./key-object.ts";
 
 /** Each is called at most once. */
 export type ShardEvents = {
@@ -45,7 +46,9 @@ export class HeldShard implements ShardState {
   private cancelTimer: (() => void) | null = null;
   private readonly forgetLease: () => void;
   /** The keys whose work a drain is waiting for. */
-  private busy: KeyObject[] = [];
+  private awaited: KeyObject[] = [];
+  /** When a drain first stopped the objects, and the timer of `stopTimeoutMs` from then. */
+  private stop: { readonly atMs: number; readonly cancel: () => void } | null = null;
 
   constructor(host: Host, { shard, token }: KnownHold, lease: Lease, events: ShardEvents) {
     const { view } = host;
@@ -69,13 +72,13 @@ export class HeldShard implements ShardState {
   /** Reading the clock ends a lease that has expired, and so this hold. */
   readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
 
-  /** Why it does not take a call for a key now; null if it does. */
-  findRefusal(key: string): Reply | null {
+  /** Why it does not take a request now; null if it does. */
+  findRefusal({ key, isStream }: Request): Reply | null {
     if (!this.isExclusive() || this.hold.signal.aborted) return moved;
     const object = this.objects.get(key);
-    if (object === undefined && !this.host.coordinator.budget.hasRoom(objectBytes))
+    if (object === undefined && !this.host.pool.makeRoom())
       return failed("busy", "its holder has no memory for another object", "refused");
-    return (object?.queue.size ?? 0) < waitingMax
+    return isStream || object?.isFull !== true
       ? null
       : failed("busy", `${waitingMax} calls are waiting at its holder`, "refused");
   }
@@ -98,12 +101,7 @@ export class HeldShard implements ShardState {
           return this.events.onBlocked(this);
         }
         wait(waitedMs + admitAfterMs);
-        for (const object of this.objects.values()) {
-          // The calls behind a running method could each need another second.
-          if (object.isBusy) continue;
-          for (const call of object.queue) call.isAdmitted = true;
-          object.wake();
-        }
+        for (const object of this.objects.values()) object.admitNested();
       }, admitAfterMs);
     };
     wait(0);
@@ -120,9 +118,20 @@ export class HeldShard implements ShardState {
 
   noteQuiet(): void {
     if (this.isServing || this.hold.signal.aborted) return;
-    while (this.busy.at(-1)?.isBusy === false) this.busy.pop();
-    if (this.busy.length === 0) this.busy = [...this.objects.values()].filter(({ isBusy }) => isBusy);
-    if (this.busy.length === 0) this.close(this.movedError());
+    while (this.awaited.at(-1)?.isAwaited === false) this.awaited.pop();
+    if (this.awaited.length > 0) return;
+    const objects = [...this.objects.values()];
+    this.awaited = objects.filter(({ isAwaited }) => isAwaited);
+    if (this.awaited.length > 0) return;
+    const reason = this.movedError();
+    this.awaited = objects.filter((object) => object.stop(reason));
+    if (this.awaited.length === 0) return this.close(reason);
+    const { coordinator, stopTimeoutMs } = this.host;
+    const { clock } = coordinator;
+    this.stop ??= {
+      atMs: clock.now(),
+      cancel: clock.setTimer(() => this.close(reason), Math.min(stopTimeoutMs, patienceMs)),
+    };
   }
 
   forget(key: string): void {
@@ -147,9 +156,11 @@ export class HeldShard implements ShardState {
     const { coordinator, owner, stopTimeoutMs, ttlSeconds, view } = this.host;
     const { shutdown, caller } = coordinator;
     const ended = Promise.all(Array.from(this.objects.values(), (object) => object.ended));
+    const nowMs = coordinator.clock.now();
+    const leftMs = Math.max(0, (this.stop?.atMs ?? nowMs) + stopTimeoutMs - nowMs);
     if (this.objects.size === 0) await ended;
     else if (this.isLost) await shutdown.mayPassOn(ended, ttlSeconds);
-    else if (!(await shutdown.workEndsWithin(owner, ended, stopTimeoutMs)) && !caller.lifetime.aborted) {
+    else if (!(await shutdown.workEndsWithin(owner, ended, leftMs)) && !caller.lifetime.aborted) {
       const remedy = "make the work stop when its signal is aborted, or raise stopTimeoutMs";
       const error = new ClientError(
         "timeout",
@@ -163,6 +174,7 @@ export class HeldShard implements ShardState {
     }
     this.isLost = true;
     this.cancelTimer?.();
+    this.stop?.cancel();
     this.forgetLease();
     this.events.onEnded(this);
   }

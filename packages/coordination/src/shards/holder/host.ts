@@ -7,6 +7,7 @@ import type { Coordinator } from "../../coordinator.ts";
 import type { Hold } from "../../hold.ts";
 import type { ShardMode } from "../shard-layout.ts";
 import type { ShardView } from "../shard-view.ts";
+import type { ObjectPool } from "./object-pool.ts";
 
 /** The hold of one key's object. Its signal is also aborted when the object is closed for being idle. */
 export type ShardHold = Hold & {
@@ -18,6 +19,7 @@ export type ShardHold = Hold & {
 export type Host = {
   readonly coordinator: Coordinator;
   readonly view: ShardView;
+  readonly pool: ObjectPool;
   readonly owner: WorkOwner;
   readonly mode: ShardMode;
   readonly open: (hold: ShardHold) => unknown;

@@ -8,7 +8,7 @@ import { setWaitTimer, waitClock } from "@quorate/etcd-client/fake-timers";
 import { aborted, backoffMs, pause, timerMsMax } from "@quorate/foundation";
 import { messageOf } from "../../errors.ts";
 import { type Hold, isCausedByAbort } from "../../hold.ts";
-import { moved } from "../exchange.ts";
+import { moved, waitingMax } from "../exchange.ts";
 import type { Host, ShardHold } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
 import { type OpenObject, runMethod, runStream, turnIfDue } from "./run-method.ts";
@@ -19,14 +19,12 @@ export type ShardState = {
   /** False once only admitted calls may begin. */
   readonly isServing: boolean;
   readonly isExclusive: () => boolean;
-  /** Called when a key has stopped being busy. */
+  /** Called when a key is no longer awaited. */
   noteQuiet(): void;
   /** Called when a key has no object, and will open none. */
   forget(key: string): void;
 };
 
-/** The signal, the closures and the timer of an object, without the program's own data. */
-export const objectBytes = 3_000;
 /** As for a singleton's task. */
 const restartLimits = { firstMs: 500, maxMs: 30_000, jitter: 0.2 };
 
@@ -40,6 +38,8 @@ export class KeyObject {
   /** Resolves when the last object has ended; null before the first. */
   private living: Promise<void> | null = null;
   private phase: "closed" | "opening" | "open" | "disposing" = "closed";
+  /** Has the signal of the present object, from `open` until its disposal has ended. */
+  private life: AbortController | null = null;
   private object: OpenObject | null = null;
   /** The loop over the queue, and the call that it runs. */
   private serving: Promise<void> | null = null;
@@ -53,9 +53,21 @@ export class KeyObject {
     this.key = key;
   }
 
-  /** Whether a drain must let it finish before it aborts the signal. The `open` of a listed key may be its whole task. */
-  get isBusy(): boolean {
-    return this.serving !== null || (this.phase === "opening" && this.host.mode === "hash");
+  /** Whether a drain waits for it: it runs a call, or is opening or stopping. The `open` of a listed key may be its whole task. */
+  get isAwaited(): boolean {
+    return (
+      this.serving !== null ||
+      this.life?.signal.aborted === true ||
+      (this.phase === "opening" && this.host.mode === "hash")
+    );
+  }
+
+  /** Whether no further call may wait. */
+  get isFull(): boolean {
+    return (
+      this.queue.size >= waitingMax &&
+      [...this.queue].filter(({ request }) => !request.isStream).length >= waitingMax
+    );
   }
 
   /** What has not ended, for an operator. */
@@ -78,14 +90,21 @@ export class KeyObject {
     else if (this.isWanted) this.living ??= host.inOwnContext(() => this.live());
   }
 
-  /** Refuses the calls that wait, and cuts off the streams. The signal of the running call is aborted. */
+  /** Refuses the calls that wait, and stops the object. */
   cutOff(reason: ClientError): void {
     for (const call of this.queue) call.finish(moved);
+    this.stop(reason);
+  }
+
+  /** Aborts the signals of the object and its running call, and cuts off its streams. Returns false if there is no object. */
+  stop(reason: ClientError): boolean {
+    this.life?.abort(reason);
     for (const call of this.streams?.keys() ?? []) {
       call.finish(moved);
       call.cancellation.abort(reason);
     }
     this.running?.cancellation.abort(reason);
+    return this.life !== null;
   }
 
   /** Tells the caller of the running method that it will get no result. */
@@ -93,6 +112,31 @@ export class KeyObject {
     const { running } = this;
     if (running?.request.isStream === true) running.finish(moved);
     else running?.failAfterStart(reason);
+  }
+
+  /** Lets a drain run the nested calls that wait, and for their order the calls ahead of them. */
+  admitNested(): void {
+    const calls = [...this.queue];
+    for (const call of calls.slice(0, calls.findLastIndex(({ request }) => request.isNested) + 1))
+      call.isAdmitted = true;
+    this.wake();
+  }
+
+  closeIfIdle(): boolean {
+    if (this.isUsed || this.life?.signal.aborted !== false) return false;
+    this.life.abort(new ClientError("closed", `${this.subject} was idle`));
+    return true;
+  }
+
+  private get isUsed(): boolean {
+    for (const { isOver } of this.streams?.keys() ?? []) if (!isOver) return true;
+    return this.serving !== null || this.queue.size > 0;
+  }
+
+  private noteUse(): void {
+    const { host } = this;
+    this.usedMs = host.coordinator.clock.now();
+    if (host.mode === "hash" && this.object !== null) host.pool.noteUse(this);
   }
 
   private get next(): Invocation | undefined {
@@ -109,8 +153,8 @@ export class KeyObject {
 
   private async live(): Promise<void> {
     const { host, shard } = this;
-    const { clock, random, budget } = host.coordinator;
-    budget.add(objectBytes);
+    const { clock, random } = host.coordinator;
+    host.pool.add(1);
     host.counts.objects++;
     // The program's code must not run inside the caller's `call`.
     await Promise.resolve();
@@ -121,7 +165,7 @@ export class KeyObject {
       await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), shard.hold.signal);
     }
     host.counts.objects--;
-    budget.add(-objectBytes);
+    host.pool.add(-1);
     this.living = null;
     if (this.queue.size === 0) shard.forget(this.key);
   }
@@ -138,7 +182,7 @@ export class KeyObject {
       signal.throwIfAborted();
     };
     const hold: ShardHold = { ...shard.hold, key, signal, throwIfLost };
-    this.phase = "opening";
+    [this.phase, this.life] = ["opening", life];
     try {
       const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", host.owner, hold, () =>
         host.open(hold),
@@ -153,7 +197,7 @@ export class KeyObject {
       return false;
     } finally {
       forget();
-      this.phase = "closed";
+      [this.phase, this.life] = ["closed", null];
       shard.noteQuiet();
     }
   }
@@ -163,14 +207,15 @@ export class KeyObject {
     const { host } = this;
     const { shutdown } = host.coordinator;
     [this.phase, this.object] = ["open", object];
-    const cancelIdle = host.mode === "hash" ? this.closeWhenIdle(life) : null;
+    const cancelIdle = host.mode === "hash" ? this.closeWhenIdle() : null;
     this.wake();
     await aborted(life.signal);
     cancelIdle?.();
     this.object = null;
+    host.pool.forget(this);
     await this.serving;
     // A generator that ignores its signal waits for an item that nobody would get. It passes on like any hold whose work does not end.
-    const streams = Promise.all(this.streams?.values() ?? []);
+    const streams = Promise.all([...(this.streams?.values() ?? [])]);
     if ((this.streams?.size ?? 0) > 0) await shutdown.mayPassOn(streams, host.ttlSeconds);
     [this.phase, this.streams] = ["disposing", null];
     try {
@@ -202,7 +247,7 @@ export class KeyObject {
       if (this.queue.size > 0) await turnIfDue(host);
     }
     if (this.queue.size === 0) this.queue = new Set();
-    this.usedMs = host.coordinator.clock.now();
+    this.noteUse();
     this.serving = null;
     shard.noteQuiet();
   }
@@ -212,26 +257,22 @@ export class KeyObject {
     const streams = (this.streams ??= new Map<Invocation, Promise<void>>());
     const remove = (): void => {
       streams.delete(call);
-      this.usedMs = this.host.coordinator.clock.now();
+      this.noteUse();
     };
     streams.set(call, runStream(object, call, iterator).then(remove));
   }
 
   /** Returns the function that cancels this. */
-  private closeWhenIdle(life: AbortController): () => void {
+  private closeWhenIdle(): () => void {
     const { clock } = this.host.coordinator;
     const { idleMs } = this.host;
     let cancel = (): void => undefined;
     const wait = (delayMs: number): void => {
       const { usedMs } = this;
       const check = (): void => {
-        const isUsed =
-          this.serving !== null ||
-          this.queue.size > 0 ||
-          [...(this.streams?.keys() ?? [])].some(({ isOver }) => !isOver);
-        if (isUsed) wait(idleMs);
+        if (this.isUsed) wait(idleMs);
         else if (this.usedMs !== usedMs) wait(Math.max(0, this.usedMs + idleMs - clock.now()));
-        else life.abort(new ClientError("closed", `${this.subject} was idle`));
+        else this.closeIfIdle();
       };
       cancel = setWaitTimer(clock, check, Math.min(delayMs, timerMsMax), 0);
     };

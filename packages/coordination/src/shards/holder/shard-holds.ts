@@ -141,7 +141,7 @@ export class ShardHolds implements Destination {
   request(request: Request, onReply: (reply: Reply) => void): Exchange {
     const { budget } = this.host.coordinator;
     const shard = this.shardFor(request);
-    const refusal = shard === null ? moved : (shard?.findRefusal(request.key) ?? null);
+    const refusal = shard === null ? moved : (shard?.findRefusal(request) ?? null);
     if (refusal !== null) return refuse(refusal, onReply);
     if (!budget.hasRoom(Invocation.bytesOf(request)))
       return refuse(failed("busy", "its holder's memory budget is full", "refused"), onReply);
@@ -161,7 +161,7 @@ export class ShardHolds implements Destination {
   private deliver(call: Invocation): void {
     const shard = this.shardFor(call.request);
     if (shard === undefined) return;
-    const refusal = shard === null ? moved : shard.findRefusal(call.request.key);
+    const refusal = shard === null ? moved : shard.findRefusal(call.request);
     if (refusal === null) shard?.accept(call);
     else call.finish(refusal);
   }
