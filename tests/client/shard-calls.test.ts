@@ -379,3 +379,22 @@ simulatedTest(
     assert.equal(await shards.call("new", "touch"), "new");
   },
 );
+
+simulatedTest("a close that a method awaits resolves when the other objects are disposed of", async (rig) => {
+  const { caller, wait } = await setUpRooms(rig);
+  const { client } = await caller();
+  const disposed: string[] = [];
+  const shards = client.shards("probes", ({ key }) => ({
+    touch: () => key,
+    async leave() {
+      await client.close();
+      return disposed;
+    },
+    async [Symbol.asyncDispose]() {
+      await wait(300);
+      disposed.push(key);
+    },
+  }));
+  await shards.call("idle", "touch");
+  assert.deepEqual(await shards.call("closer", "leave"), ["idle"]);
+});

@@ -169,7 +169,6 @@ export class Shards<Methods> implements AsyncDisposable {
       subject: view.subject,
       stop: () => owner.stop().then(() => caller.advance()),
     });
-    board.owners.add(owner);
     board.serve();
     group.replaceHolders();
     const names = (): ReadonlySet<string> => list.names((key) => !view.isUnlisted(key));

@@ -39,8 +39,8 @@ function createCaller(): (typeof idleCallers)[number] {
   return caller;
 }
 
-/** A schedule, a singleton, or one call of `run` or `withLock`. */
-export type WorkOwner = { stop(): Promise<void> };
+/** A schedule, a singleton, a key of shards, or one call of `run` or `withLock`. A stop of its `parent` stops it too. */
+export type WorkOwner = { stop(): Promise<void>; readonly parent?: WorkOwner };
 
 /** A scheduled job, a singleton's task, or the work under a permit or a lock. */
 export type WorkKind = "job" | "task" | "scoped";
@@ -71,6 +71,8 @@ export function nestOf(context: Context | undefined): Callback[] {
 
 /** Tracks the callbacks that run under holds, so that a stop waits for all except those that await it. */
 export class RunningWork {
+  /** The owners whose stop calls the program's code, such as a disposal. They count even while none of their callbacks runs. */
+  readonly standing = new Set<WorkOwner>();
   private readonly clock: Clock;
   /** By the name of the calling function. */
   private readonly callbacks = new ShortLivedMap<string, Callback>();
@@ -157,7 +159,9 @@ export class RunningWork {
     const end = (): void => settled.abort();
     stopped.then(end, end);
     const ownCallers = (): Callback[] =>
-      this.callers().filter((each) => owner === undefined || each.owner === owner);
+      this.callers().filter(
+        (each) => owner === undefined || each.owner === owner || each.owner.parent === owner,
+      );
     const [startMs, direct] = [this.clock.now(), this.isEmpty ? [] : ownCallers()];
     const others = new Map(this.callbacks.values().map((each) => [each.owner, each.kind]));
     // A callback may await the result later than it has called, or in a way that no trace shows.
@@ -193,6 +197,7 @@ export class RunningWork {
       void owner.stop().then(() => stopping.delete(owner));
     };
     for (const [owner, kind] of known) follow(owner, kind);
+    for (const owner of this.standing) follow(owner, "job");
     for (; ; await pause(clock, othersPollMs)) {
       const callbacks = this.callbacks.values();
       for (const { owner, kind } of callbacks) follow(owner, kind);

@@ -3,7 +3,7 @@
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
-import { nestOf, type WorkOwner } from "@quorate/etcd-client/running-work";
+import { nestOf } from "@quorate/etcd-client/running-work";
 import { backoffMs } from "@quorate/foundation";
 import type { Coordinator } from "../../coordinator.ts";
 import { type Destination, type Exchange, moved, type Reply, type Request, refuse } from "../exchange.ts";
@@ -18,8 +18,6 @@ const reopenLimits = { firstMs: 20, maxMs: 250, jitter: 0.2 };
 export class Switchboard implements Destination {
   /** The longest TTL of this client's shards. A process may be silent for that long. */
   ttlSeconds = 0;
-  /** Those of the work of this client's objects. */
-  readonly owners = new WeakSet<WorkOwner>();
   private readonly coordinator: Coordinator;
   private readonly holders = new Map<
     string,
@@ -80,9 +78,9 @@ export class Switchboard implements Destination {
     return () => this.holders.delete(process);
   }
 
-  /** Whether the current code belongs to an object's `open`, method or disposal. */
+  /** Whether the current code belongs to an object's `open`, method or disposal. Only their owners have a parent. */
   isInObject(): boolean {
-    return nestOf(this.coordinator.shutdown.work.current).some(({ owner }) => this.owners.has(owner));
+    return nestOf(this.coordinator.shutdown.work.current).some(({ owner }) => owner.parent !== undefined);
   }
 
   isLocal(process: string): boolean {

@@ -5,6 +5,7 @@
 import { onAbort } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
 import { setWaitTimer, waitClock } from "@quorate/etcd-client/fake-timers";
+import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { aborted, backoffMs, pause, timerMsMax } from "@quorate/foundation";
 import { messageOf } from "../../errors.ts";
 import { type Hold, isCausedByAbort } from "../../hold.ts";
@@ -35,6 +36,8 @@ export class KeyObject {
   queue = new Set<Invocation>();
   private readonly host: Host;
   private readonly shard: ShardState;
+  /** Its own, so that a close that this key's code awaits still waits for the other keys. */
+  private readonly owner: WorkOwner;
   /** Resolves when the last object has ended; null before the first. */
   private living: Promise<void> | null = null;
   private phase: "closed" | "opening" | "open" | "disposing" = "closed";
@@ -51,6 +54,7 @@ export class KeyObject {
     this.host = host;
     this.shard = shard;
     this.key = key;
+    this.owner = { parent: host.owner, stop: () => Promise.race([host.owner.stop(), this.ended]) };
   }
 
   /** Whether a drain waits for it: it runs a call, or is opening or stopping. The `open` of a listed key may be its whole task. */
@@ -154,6 +158,8 @@ export class KeyObject {
   private async live(): Promise<void> {
     const { host, shard } = this;
     const { clock, random } = host.coordinator;
+    const { standing } = host.coordinator.shutdown.work;
+    standing.add(this.owner);
     host.pool.add(1);
     host.counts.objects++;
     // The program's code must not run inside the caller's `call`.
@@ -166,6 +172,7 @@ export class KeyObject {
     }
     host.counts.objects--;
     host.pool.add(-1);
+    standing.delete(this.owner);
     this.living = null;
     if (this.queue.size === 0) shard.forget(this.key);
   }
@@ -184,10 +191,10 @@ export class KeyObject {
     const hold: ShardHold = { ...shard.hold, key, signal, throwIfLost };
     [this.phase, this.life] = ["opening", life];
     try {
-      const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", host.owner, hold, () =>
+      const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", this.owner, hold, () =>
         host.open(hold),
       );
-      await this.stayOpen({ host, hold, methods, isExclusive: shard.isExclusive }, life);
+      await this.stayOpen({ host, owner: this.owner, hold, methods, isExclusive: shard.isExclusive }, life);
       return true;
     } catch (thrown) {
       if (signal.aborted && isCausedByAbort(thrown, signal)) return true;
@@ -222,7 +229,7 @@ export class KeyObject {
       const methods = object.methods as Partial<AsyncDisposable & Disposable> | undefined;
       const dispose = methods?.[Symbol.asyncDispose] ?? methods?.[Symbol.dispose];
       if (dispose !== undefined)
-        await shutdown.work.call("job", host.owner, object.hold, () => dispose.call(methods));
+        await shutdown.work.call("job", this.owner, object.hold, () => dispose.call(methods));
     } catch (thrown) {
       host.report(
         new Error(`the disposal of ${this.subject} has failed: ${messageOf(thrown)}`, { cause: thrown }),

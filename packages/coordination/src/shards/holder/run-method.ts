@@ -3,6 +3,7 @@
  */
 
 import { ClientError, toClientError } from "@quorate/etcd-client/error";
+import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { costOf, decodeValue, encodeValue, failed, moved } from "../exchange.ts";
 import type { Host, ShardHold } from "./host.ts";
 import { type Invocation, wrongKindError } from "./invocation.ts";
@@ -10,6 +11,7 @@ import { type Invocation, wrongKindError } from "./invocation.ts";
 /** An object that is open. */
 export type OpenObject = {
   readonly host: Host;
+  readonly owner: WorkOwner;
   readonly hold: ShardHold;
   /** What `open` has returned. */
   readonly methods: unknown;
@@ -55,7 +57,7 @@ export async function runMethod(
       },
     };
     call.hasBegun = true;
-    result = await host.coordinator.shutdown.work.call("job", host.owner, hold, (): unknown =>
+    result = await host.coordinator.shutdown.work.call("job", object.owner, hold, (): unknown =>
       method.call(methods, decodeValue(input), context),
     );
     if (isStream && isAsyncIterable(result)) return result[Symbol.asyncIterator]();
@@ -109,7 +111,7 @@ export async function runStream(
     }
   };
   call.send({ kind: "started" });
-  await host.coordinator.shutdown.work.call("task", host.owner, hold, async () => {
+  await host.coordinator.shutdown.work.call("task", object.owner, hold, async () => {
     await send().catch((thrown: unknown) => call.failWith(`the stream ${method}`, thrown, "unknown"));
     call.cancellation.abort(new ClientError("closed", `the stream ${method} has ended`));
     await close();

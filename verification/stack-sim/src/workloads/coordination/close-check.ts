@@ -28,10 +28,7 @@ export async function checkClose(round: Round, replica: ClosingReplica, caller: 
   closed.abort();
   replica.note(caller === null ? "has closed" : "has closed from its own work");
   const abandoned = [...replica.works].find(
-    (work) =>
-      !work.hasCalledClose &&
-      !Number.isFinite(work.awaitedMsMax) &&
-      !(caller?.terms.isObject && work.terms.isObject),
+    (work) => !work.hasCalledClose && !Number.isFinite(work.awaitedMsMax),
   );
   if (abandoned !== undefined && !replica.isDestroyed)
     round.failUnlessRolledBack("XP61", `close() has resolved during ${abandoned.toString()}`);

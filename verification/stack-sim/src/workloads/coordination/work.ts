@@ -13,8 +13,6 @@ export type Terms = {
   readonly kind: (typeof holdKinds)[number];
   /** Whether the program has taken the hold by `acquire()` or `lock()`, so that the client does not see the work. */
   readonly isAcquired?: boolean;
-  /** Whether it is an object of `shards`. A `close()` that one of them awaits waits only for the running methods of the others. */
-  readonly isObject?: boolean;
   readonly stopTimeoutMs?: number | undefined;
   readonly timeoutMs?: number | undefined;
 };

@@ -172,7 +172,7 @@ export class ShardProcess {
       if ((await replica.attempt("the map of keys", fill())).kind !== "ok") await replica.think(200);
     if (replica.hasEnded) return;
     const limits = round.isActive ? drawStopTimeout(round) : {};
-    const terms = { kind: "singleton", isObject: true, ...limits } as const;
+    const terms = { kind: "singleton", ...limits } as const;
     const callInner = (signal: AbortSignal) => this.add(innerKey, { signal });
     const keys = typeof release.keys === "string" ? this.map : release.keys;
     this.shards = replica.client.shards(
