@@ -162,6 +162,8 @@ export class ShardFleet {
     await Promise.all([use, suffer(), outlive(), previous && this.freeHolds(replica, previous)]);
     await this.closings.get(process);
     await replica.untilClosed();
+    // A close that an object has awaited hands its shards over when that object has ended.
+    if (!replica.isDestroyed) await replica.close(null);
     await replica.checkEnded();
     if (restartsInPlace && this.live.delete(process)) this.start(replica);
   }
