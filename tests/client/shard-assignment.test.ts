@@ -54,7 +54,7 @@ onSimulatedAndEtcd("shards with connect()", { timeout: 60_000 }, (test) => {
     await assert.rejects(a.pollers.call(other, "where", undefined, { localOnly: true }), {
       code: "failed-precondition",
     });
-    await assert.rejects(a.pollers.call("nobody", "where", undefined, { localOnly: true }), {
+    await assert.rejects(a.pollers.call("nobody", "where", undefined, { localOnly: true, timeoutMs: 50 }), {
       code: "not-found",
     });
     await c.client.close();

@@ -204,7 +204,7 @@ simulatedTest(
     for await (const item of rooms.stream("x", "count")) {
       assert.equal(item, expected++);
       if (item === 0) await wait(40_000);
-      assert.ok(counted.items - item <= 1_024);
+      assert.ok(counted.items - item <= 256);
       if (item === 5_000) break;
     }
     await wait(4_000);
@@ -398,3 +398,36 @@ simulatedTest("a close that a method awaits resolves when the other objects are 
   await shards.call("idle", "touch");
   assert.deepEqual(await shards.call("closer", "leave"), ["idle"]);
 });
+
+simulatedTest(
+  "unread items count against the memory budget, and end a slow reader's stream when that is full",
+  async (rig) => {
+    const { start, caller, wait } = await setUpRooms(rig);
+    await start("a");
+    const { rooms, client } = await caller();
+    const { dataBudget } = Client.coordinatorOf(client);
+    dataBudget.add(dataBudget.roomBytes - 100_000);
+    const streams = [rooms.stream("x", "count"), rooms.stream("x", "count")];
+    for (const stream of streams) await stream.next().then(() => wait(100));
+    assert.ok(dataBudget.roomBytes < 1_000);
+    assert.equal(await outcomeOf(Array.fromAsync(streams[1] ?? [])), "busy unknown");
+    await streams[0]?.return();
+    assert.equal(dataBudget.roomBytes, 100_000);
+  },
+);
+
+simulatedTest(
+  "a key that was just added to the map can be called from a process without the list",
+  async (rig) => {
+    const { caller } = await setUpRooms(rig);
+    const [holder, { client }] = [await caller(), await caller()];
+    holder.client.shards("tenants", ({ key }) => ({ name: () => key }), {
+      keys: await holder.client.map("tenants"),
+    });
+    const [tenants, shards] = [await client.map("tenants"), client.shards("tenants")];
+    for (const key of keysUpTo(20)) {
+      await tenants.set(key, 1);
+      assert.equal(await shards.call(key, "name"), key);
+    }
+  },
+);

@@ -64,9 +64,9 @@ export const moved: Reply = { kind: "moved" };
 
 const endedExchange: Exchange = { withdraw: () => false, cancel() {}, widen() {} };
 
-/** What an item takes of its stream's window. */
+/** What an item takes of its stream's window, and of its reader's memory. */
 export function costOf(item: Uint8Array): number {
-  return 64 + item.length;
+  return 256 + item.length;
 }
 
 export function failed(code: ClientErrorCode, message: string, outcome: Outcome): Reply {

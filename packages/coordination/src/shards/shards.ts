@@ -187,7 +187,6 @@ export class Shards<Methods> implements AsyncDisposable {
     };
     const holder = new ShardHolder(host, { reception: board, meta, settleMs, names });
     const forget = list.follow(() => holder.replan());
-    caller.listsKey = (key) => settings.mode === "key" && !holder.isStopping && names().has(key);
     holders.add(holder);
     this.own = holder;
     void holder.ended.then(() => {
@@ -202,7 +201,7 @@ export class Shards<Methods> implements AsyncDisposable {
    * run one at a time, and those of one process in their order. The call waits while the key moves or has no holder.
    * @throws ClientError, whose `outcome` is `refused` if the method has not begun and never will, and otherwise `unknown`: `call-failed` with the
    * error of the method or of `open` as `cause`; `unavailable` if the link has broken; `lost`; `timeout`; `canceled`; `busy` beyond 1,000 waiting
-   * calls for the key; `not-found` for a key outside `keys`; `unimplemented` for an unknown method, or with `connect()`; `invalid`; `too-large`;
+   * calls for the key; `not-found` at the timeout for a key outside `keys`; `unimplemented` for an unknown method, or with `connect()`; `invalid`; `too-large`;
    * `no-quorum`; `closed`
    */
   call<Name extends Names<Methods, false>>(
@@ -230,7 +229,7 @@ export class Shards<Methods> implements AsyncDisposable {
    * Reads the items of an async generator of a key's object. The generator runs beside the key's calls, at most 64 KiB ahead of its reader. It
    * starts with the iteration. If `input` is a function, the stream resumes after a move or a broken link, with the input that the function
    * returns when every earlier item has been read. Any other stream then throws `lost`.
-   * @throws ClientError as `call` does
+   * @throws ClientError as `call` does, and `busy` if the unread items of all streams have filled the memory budget
    */
   stream<Name extends Names<Methods, true>>(
     key: string,
@@ -244,7 +243,12 @@ export class Shards<Methods> implements AsyncDisposable {
     const given =
       typeof input === "function" ? (input as () => unknown) : encodeValue(`the input of ${method}`, input);
     return this.coordinator.shutdown.waits.stream(options.signal, (signal) =>
-      readStream(this.group.caller, { key, method, options: { ...options, signal } }, given),
+      readStream(
+        this.group.caller,
+        this.coordinator.dataBudget,
+        { key, method, options: { ...options, signal } },
+        given,
+      ),
     ) as AsyncGenerator<Item<Methods[Name]>, void, undefined>;
   }
 

@@ -4,8 +4,10 @@
 
 import { canceledError } from "@quorate/etcd-client/endpoint";
 import { ClientError } from "@quorate/etcd-client/error";
+import type { HeapBudget } from "@quorate/etcd-client/heap-budget";
+import { busyError } from "../../errors.ts";
 import { costOf, decodeValue, encodeValue, windowBytes } from "../exchange.ts";
-import type { Outgoing, Receiver, ShardCaller } from "./shard-caller.ts";
+import type { Outgoing, Receiver, ShardCaller, Started } from "./shard-caller.ts";
 
 type Arrival = Parameters<Receiver>[0];
 
@@ -14,6 +16,7 @@ const unread = new ClientError("canceled", "the stream is no longer read");
 /** Yields a stream's items. `input` is its value, encoded, or the function that returns it. Throws ClientError, and what that function throws. */
 export async function* readStream(
   caller: ShardCaller,
+  budget: HeapBudget,
   request: Omit<Outgoing, "input" | "isStream">,
   input: Uint8Array | (() => unknown),
 ): AsyncGenerator<unknown, void, undefined> {
@@ -21,12 +24,26 @@ export async function* readStream(
   for (;;) {
     let arrivals: Arrival[] = [];
     let wake = (): void => undefined;
+    let unreadBytes = 0;
+    const charge = (bytes: number): void => {
+      unreadBytes += bytes;
+      budget.add(bytes);
+    };
     // The reader has taken every earlier item by now.
     const bytes =
       typeof input === "function" ? encodeValue(`the input of ${request.method}`, input()) : input;
-    const stream = caller.start({ ...request, input: bytes, isStream: true }, (arrival) => {
-      arrivals.push(arrival);
+    const stream: Started = caller.start({ ...request, input: bytes, isStream: true }, (arrival) => {
       wake();
+      if (arrival instanceof ClientError || arrival.kind !== "item") return void arrivals.push(arrival);
+      const cost = costOf(arrival.value);
+      // A reader that keeps up is not to blame.
+      if (unreadBytes > 0 && !budget.hasRoom(cost))
+        return stream.end(
+          busyError(`the stream ${request.method} is read too slowly for the client's memory budget`),
+        );
+      charge(cost);
+      // A view would keep all that has arrived with it.
+      arrivals.push({ kind: "item", value: new Uint8Array(arrival.value) });
     });
     let [last, readBytes] = [null as Arrival | null, 0];
     try {
@@ -38,6 +55,7 @@ export async function* readStream(
           if (arrival instanceof ClientError || (arrival.kind !== "item" && arrival.kind !== "started"))
             last = arrival;
           else if (arrival.kind === "item" && signal?.aborted !== true) {
+            charge(-costOf(arrival.value));
             if ((readBytes += costOf(arrival.value)) >= windowBytes / 4) {
               stream.widen(readBytes);
               readBytes = 0;
@@ -48,6 +66,7 @@ export async function* readStream(
       }
     } finally {
       stream.end(unread);
+      charge(-unreadBytes);
     }
     // Items were dropped, so it must not seem complete.
     if (signal?.aborted)

@@ -44,16 +44,11 @@ const timeoutMsDefault = 15_000;
 export class ShardCaller implements LaneDeps {
   /** For metrics: the calls that have ended, by their outcome. */
   readonly counts = { succeeded: 0, refused: 0, unknown: 0 };
-  /** Whether the list of a holder in this process has a key, which the plan may get later. */
-  listsKey: (key: string) => boolean = () => false;
   private readonly coordinator: Coordinator;
   private readonly view: ShardView;
   private readonly board: Switchboard;
   private readonly lanes = new ShortLivedMap<string, Lane>();
   private readonly started = new ShortLivedMap<Traveller, Started>();
-  /** The requests up to this number are older than the latest read of the store. */
-  private confirmedNumber = 0;
-  private isConfirming = false;
   private count = 0;
 
   constructor(coordinator: Coordinator, view: ShardView, board: Switchboard) {
@@ -177,7 +172,7 @@ export class ShardCaller implements LaneDeps {
   /** Ends the requests for a key that will get no holder. */
   private endIfHopeless(lane: Lane): null {
     const { view, coordinator } = this;
-    const { key, waiting } = lane;
+    const { waiting } = lane;
     const isLast =
       coordinator.shutdown.isClosing &&
       view.mirror.revision > 0 &&
@@ -187,31 +182,7 @@ export class ShardCaller implements LaneDeps {
         waiting,
         new ClientError("closed", `the last process that holds ${view.subject} is closing`),
       );
-    if (!view.isUnlisted(key) || this.listsKey(key)) return null;
-    const error = new ClientError(
-      "not-found",
-      `the keys of ${view.subject} do not include ${JSON.stringify(key)}`,
-    );
-    this.endAll(
-      [...waiting].filter(({ number }) => number <= this.confirmedNumber),
-      error,
-    );
-    if (waiting.size > 0 && !this.isConfirming) void this.confirm();
     return null;
-  }
-
-  /** A key may have been added a moment ago. */
-  private async confirm(): Promise<void> {
-    const { count, view, coordinator } = this;
-    this.isConfirming = true;
-    const isConfirmed = await view.mirror.sync(coordinator.caller.settings.requestTimeoutMs).then(
-      () => true,
-      () => false,
-    );
-    this.isConfirming = false;
-    if (!isConfirmed) return;
-    this.confirmedNumber = count;
-    this.advance();
   }
 
   private endAll(travellers: Iterable<Traveller>, error: ClientError): void {
@@ -239,6 +210,12 @@ export class ShardCaller implements LaneDeps {
   private timeoutError({ key, method }: Outgoing, timeoutMs: number, isSent: boolean): ClientError {
     const { view } = this;
     if (!isSent && view.mirror.error !== null) return explain(view.mirror.error, view.subject);
+    // Only the newest holder knows the list, so a key that was added a moment ago looks the same until then.
+    if (!isSent && view.isUnlisted(key))
+      return new ClientError(
+        "not-found",
+        `the keys of ${view.subject} do not include ${JSON.stringify(key)}`,
+      );
     const why =
       view.processes.size === 0
         ? "no process has declared it with an open"

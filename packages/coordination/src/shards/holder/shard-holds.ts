@@ -28,6 +28,8 @@ import type { Write } from "./planner.ts";
 const shardsPerWrite = 60;
 const writesMax = 8;
 const drainsMax = 16;
+const closingBatchesMax = 10;
+const closingBatchMs = 100;
 const blockedMax = 5;
 
 /** Takes, serves, drains and releases one process's shards. Its owner commits the writes. */
@@ -39,6 +41,9 @@ export class ShardHolds implements Destination {
   private lease: Lease | null = null;
   private wanted: ReadonlySet<string> = new Set();
   private isClosing = false;
+  /** How many shards a close drains at once, and the timer of its next batch. */
+  private batchSize = shardsPerWrite;
+  private cancelBatch: (() => void) | null = null;
   private serial = 0;
   private tokenFloor = 0;
   /** The serial number of the first claim of each shard that may have succeeded. */
@@ -69,7 +74,7 @@ export class ShardHolds implements Destination {
     return [...this.blocked].slice(0, blockedMax).flatMap(({ blocked }) => blocked.slice(0, 1));
   }
 
-  /** Sets the shards that this process should hold under its lease, and reviews the `changed` ones too. A closing process drains all others at once. */
+  /** Sets the shards that this process should hold under its lease, and reviews the `changed` ones too. A closing process drains all others within a second. */
   want(
     wanted: ReadonlySet<string>,
     changed: readonly string[],
@@ -88,12 +93,9 @@ export class ShardHolds implements Destination {
     for (const shard of shards) losses += Number(this.reviewOne(shard));
     if (losses > 0) this.host.report(this.lostError("its key was deleted"));
     for (const call of [...this.early]) this.deliver(call);
-    for (const shard of this.toDrain) {
-      if (this.draining.size >= drainsMax && !this.isClosing) break;
-      this.toDrain.delete(shard);
-      this.draining.add(shard);
-      shard.drain();
-    }
+    this.beginDrains(
+      this.toRelease.size === 0 || this.toDrain.size === 0 || (this.isClosing && this.cancelBatch === null),
+    );
     this.onChange();
   }
 
@@ -149,6 +151,29 @@ export class ShardHolds implements Destination {
     if (shard) shard.accept(call);
     else call.waitIn(this.early);
     return call;
+  }
+
+  /**
+   * A key pauses from its drain until its successor has claimed it, so the next shards drain only when the last are released. A close must not
+   * wait for slow work or the store, so it goes on after a short time too.
+   */
+  private beginDrains(isDue: boolean): void {
+    if (!isDue || (this.cancelBatch !== null && this.draining.size > 0 && this.toDrain.size > 0)) return;
+    this.cancelBatch?.();
+    this.cancelBatch = null;
+    this.batchSize = Math.max(this.batchSize, Math.ceil(this.toDrain.size / closingBatchesMax));
+    let room = this.isClosing ? this.batchSize : drainsMax - this.draining.size;
+    for (const shard of this.toDrain) {
+      if (room-- <= 0) break;
+      this.toDrain.delete(shard);
+      this.draining.add(shard);
+      shard.drain();
+    }
+    if (!this.isClosing || this.toDrain.size === 0) return;
+    this.cancelBatch = this.host.coordinator.clock.setTimer(() => {
+      this.cancelBatch = null;
+      this.beginDrains(true);
+    }, closingBatchMs);
   }
 
   /** Null if this process does not have that hold, and undefined if it may be about to learn of it. */
