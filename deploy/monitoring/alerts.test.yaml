@@ -231,6 +231,22 @@ tests:
           - { labels: '{alertname="QuorateLockHeldLong",kind="mutex"}', value: 1 }
           - { labels: '{alertname="QuorateHoldsLost",kind="lock"}', value: 1 }
 
+  - name: shards that stay unheld, that move in a deploy, and members with old keys
+    interval: 1m
+    input_series:
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="a"}', values: "1x30" }
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="b"}', values: "0x30" }
+      - { series: 'quorate_shards_unheld{job="app",cluster="c",instance="a",name="stuck"}', values: "0x9 3x20" }
+      - { series: 'quorate_shards_unheld{job="app",cluster="c",instance="b",name="stuck"}', values: "0x30" }
+      - { series: 'quorate_shards_unheld{job="app",cluster="c",instance="a",name="moving"}', values: "0x9 16 16 0 16 16 0 16 16 0x12" }
+      - { series: 'quorate_shards_unheld{job="app",cluster="c",instance="b",name="removed"}', values: "5x30" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing",alertname="QuorateShardsUnheld"}', eval_time: 14m, exp_samples: [] }
+      - expr: 'count by (name) (ALERTS{alertstate="firing",alertname="QuorateShardsUnheld"})'
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{name="stuck"}', value: 1 }
+
   - name: machines with a stopped replica, a large state, three deploys and the former format, and a member with old data
     interval: 1m
     input_series:

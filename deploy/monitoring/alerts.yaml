@@ -284,6 +284,16 @@ groups:
           summary: "{{ $labels.instance }} has lost a hold of the kind {{ $labels.kind }}, so two holders may have run at once."
           description: "The replica blocked its event loop or lost contact for longer than ttlSeconds, or somebody released the hold by force. Check the work that the hold protected, and run: quorate doctor --endpoints {{ $labels.instance }}"
 
+      - alert: QuorateShardsUnheld
+        # A member without a leader may have old keys.
+        expr: |
+          min by (job, cluster, name) (quorate_shards_unheld and on (job, instance) etcd_server_has_leader == 1) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} of the shards {{ $labels.name }} have no holder, so their keys are not served."
+          description: "No process declares these shards, or the planned one cannot take them. `quorate shards NAME` shows which. If they were removed on purpose, run `quorate del /quorate/shards/NAME/plan`."
+
       - alert: QuorateMachineStopped
         # A member without a leader may report a problem that is over. Only release 0.7.0 reports `disputed`.
         expr: |

@@ -57,6 +57,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     "map delete",
     ...["list", "run", "pause", "resume", "cancel", "reschedule", "remove"].map((name) => `schedule ${name}`),
   ],
+  "command-shards.test.ts": ["shards"],
   "../quorate/machine-status.test.ts": ["machine list"],
   "command-machine.test.ts": ["get", "log", "activate", "drop-task", "remove"].map(
     (name) => `machine ${name}`,

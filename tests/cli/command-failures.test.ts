@@ -56,6 +56,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "schedule remove": { args: "report" },
   "schedule reschedule": { args: "report @daily" },
   holders: {},
+  shards: {},
   "machine list": {},
   "machine get": { args: "shop" },
   "machine log": { args: "shop" },

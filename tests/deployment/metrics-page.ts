@@ -49,6 +49,11 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
   quorate_schedule_paused: "schedule",
   quorate_schedule_runs_total: "schedule,status",
   quorate_schedule_success_deadline_timestamp_seconds: "schedule",
+  quorate_shards_calls_total: "name,outcome",
+  quorate_shards_held: "name",
+  quorate_shards_moves_total: "name",
+  quorate_shards_objects: "name",
+  quorate_shards_unheld: "name",
   quorate_votes_refused_total: "candidate,reason",
 };
 
@@ -56,6 +61,7 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
 const sections: readonly (readonly [heading: string, names: RegExp])[] = [
   ["Scheduled jobs", /^quorate_schedule_/],
   ["Locks and rate limits", /^quorate_(?:lock|rate_limit)_/],
+  ["Shards", /^quorate_shards_/],
   ["State machines", /^quorate_machine_/],
   [
     "Leader and elections",

@@ -117,6 +117,42 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.sees(/the machine stopped has stopped on the replica web-2/);
   });
 
+  test("shards have rows with their processes, blocked drains and unheld keys", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const [old, next] = [await clientOf(context, url, "<i>old</i>"), await clientOf(context, url, "web-2")];
+    const keys = ["<u>acme</u>", "globex"];
+    const disposal = Promise.withResolvers<void>();
+    const open = () => ({ [Symbol.asyncDispose]: () => disposal.promise });
+    try {
+      const pollers = old.shards("<b>pollers</b>", open, { keys });
+      await until(() => keys.every((key) => pollers.holder(key)));
+      const successor = next.shards("<b>pollers</b>", open, { keys });
+      const rooms = next.shards("rooms", () => ({}));
+      await until(() => rooms.holder("lobby"));
+      const stopped = pollers.stop();
+      await browser.open(`${url}/dashboard#coordination`);
+      const text = await sees(
+        "Shards",
+        /<i>old<\/i>: <u>acme<\/u> cannot move, because its disposal has not ended/,
+      );
+      assert.match(
+        text,
+        /<b>pollers<\/b>\s+2 of 2 keys\s+<i>old<\/i> 0 planned, 2 held, the latest for .* closing/,
+      );
+      assert.match(text, /web-2 2 planned, 0 held new/);
+      assert.match(text, /rooms\s+1024 of 1024 shards/);
+      assert.equal(await browser.evaluate('document.querySelector("[data-kind=Shards] :is(b, i, u)")'), null);
+      disposal.resolve();
+      await stopped;
+      await successor.stop();
+      await browser.open(`${url}/dashboard?#coordination`);
+      await sees("Shards", /0 of 2 keys[^]*gone[^]*2 unheld: .*<u>acme<\/u>/);
+    } finally {
+      disposal.resolve();
+    }
+  });
+
   test("the key editor", async (context) => {
     await startBrowser(context);
     const { url } = await serve(context, 1);

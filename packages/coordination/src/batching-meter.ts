@@ -1,5 +1,5 @@
 /**
- * Counts a client's locks and rejected requests in its own thread, and reports them in batches, so that no request costs a message.
+ * Counts a client's locks, shards and rejected requests in its own thread, and reports them in batches, so that no request costs a message.
  */
 
 import type { LockKind, MeteredRequest } from "@quorate/etcd-client/lock-meter";
@@ -11,6 +11,9 @@ import {
   type MeterReport,
   rateLimitsMax,
   repeatReportMs,
+  type ShardCounts,
+  type ShardReport,
+  shardNamesMax,
   waitBoundsSeconds,
 } from "./meter-report.ts";
 
@@ -24,11 +27,12 @@ export type BatchingMeterDeps = {
   readonly send: (report: MeterReport) => void;
 };
 
-/** Has no timer while nothing changes, is held or waits. */
+/** Has no timer while nothing changes, is held or waits, and no shards are in use. */
 export class BatchingMeter implements Meter {
   private readonly deps: BatchingMeterDeps;
   private readonly tallies = new Map<LockKind, Tally>();
   private readonly limited = new Map<string, number>();
+  private readonly shards = new Set<ShardTally>();
   private hasChanges = false;
   private isClosed = false;
   private cancelTimer: () => void = () => undefined;
@@ -53,22 +57,33 @@ export class BatchingMeter implements Meter {
     this.noteChange();
   }
 
+  followShards(name: string, read: () => ShardCounts): () => void {
+    const tally = new ShardTally(name, read);
+    if (this.shards.size < shardNamesMax) this.shards.add(tally);
+    this.noteChange();
+    return () => void (tally.isEnded = true);
+  }
+
   /** Reports at once. */
   report(): void {
     const { source, send } = this.deps;
     const kinds = Object.fromEntries([...this.tallies].map(([kind, tally]) => [kind, tally.takeReport()]));
-    send({ source, kinds, limited: [...this.limited] });
+    const shards = Array.from(this.shards, (tally) => tally.takeReport());
+    send({ source, kinds, limited: [...this.limited], shards });
+    for (const tally of this.shards) if (tally.isEnded) this.shards.delete(tally);
     this.limited.clear();
     this.hasChanges = false;
     this.cancelTimer();
-    if ([...this.tallies.values()].some(({ open }) => open.size > 0)) this.reportAfter(repeatReportMs);
+    if (this.shards.size > 0) this.noteChange();
+    else if ([...this.tallies.values()].some(({ open }) => open.size > 0)) this.reportAfter(repeatReportMs);
   }
 
-  /** Sends the last report, which has no holds and no waits. */
+  /** Sends the last report, which has no holds, waits or objects. */
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
     for (const tally of this.tallies.values()) tally.open = new ShortLivedSet();
+    for (const tally of this.shards) tally.isEnded = true;
     this.report();
   }
 
@@ -135,6 +150,33 @@ class Tally {
     waits.fill(0);
     this.waitedMs = this.lost = this.rejected = 0;
     return report;
+  }
+}
+
+/** The shards of one name. */
+class ShardTally {
+  isEnded = false;
+  private readonly name: string;
+  private readonly read: () => ShardCounts;
+  private reported: ShardCounts;
+
+  constructor(name: string, read: () => ShardCounts) {
+    this.name = name;
+    this.read = read;
+    this.reported = read();
+  }
+
+  takeReport(): ShardReport {
+    const [before, now] = [this.reported, this.read()];
+    this.reported = now;
+    return {
+      name: this.name,
+      objects: this.isEnded ? 0 : now.objects,
+      claims: now.claims - before.claims,
+      succeeded: now.succeeded - before.succeeded,
+      refused: now.refused - before.refused,
+      unknown: now.unknown - before.unknown,
+    };
   }
 }
 

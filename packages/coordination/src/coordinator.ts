@@ -21,6 +21,7 @@ import type { CoordinationSettings } from "./coordination-options.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
+import type { ShardCounts } from "./meter-report.ts";
 import { ScheduleClock } from "./schedule/schedule-clock.ts";
 import type { ProcessLinks } from "./shards/process-links.ts";
 import { SharedLeases } from "./shared-leases.ts";
@@ -29,10 +30,12 @@ import { Shutdown } from "./shutdown.ts";
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
 
-/** Counts what a client's locks and rate limits do. */
+/** Counts what a client's locks, rate limits and shards do. */
 export type Meter = LockMeter & {
   /** The rate limit with this name has not allowed a request. */
   limit(name: string): void;
+  /** Reads the totals of a name's shards for each report, so that a call costs nothing more. Returns the function that ends this. */
+  followShards(name: string, read: () => ShardCounts): () => void;
 };
 
 /** How `join()` follows the background work of its client. */

@@ -11,6 +11,7 @@ import type { StoreMember } from "@quorate/store-member";
 import type { StoreServer } from "./assembly/store-server.ts";
 import type { LockMetrics } from "./metrics/lock-metrics.ts";
 import type { ScheduleMetrics } from "./metrics/schedule-metrics.ts";
+import type { ShardMetrics } from "./metrics/shard-metrics.ts";
 
 /** One running server. */
 export class Server {
@@ -40,6 +41,11 @@ export class Server {
   /** The metrics of the locks and rate limits of `join()`. @internal */
   get locks(): LockMetrics {
     return this.deps.locks;
+  }
+
+  /** The metrics of the shards of `join()`. @internal */
+  get shards(): ShardMetrics {
+    return this.deps.shards;
   }
 
   /** The memory budget that all front ends share. @internal */
@@ -126,6 +132,7 @@ type ServerDeps = StoreServer & {
   readonly registry: RegistryApi;
   readonly schedules: ScheduleMetrics;
   readonly locks: LockMetrics;
+  readonly shards: ShardMetrics;
   /** Consul's API and DNS, if they are enabled. */
   readonly consul: { stop(): Promise<void> } | null;
 };

@@ -38,6 +38,7 @@ const inspections = new Set([
   "hashkv",
   "holders",
   "list",
+  "shards",
   "status",
   "timetolive",
   "watch",

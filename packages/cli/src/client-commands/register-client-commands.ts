@@ -9,6 +9,7 @@ import { addHoldersCommand } from "./application/holders-command.ts";
 import { addMachineCommands } from "./application/machine-commands.ts";
 import { addMapCommands } from "./application/map-commands.ts";
 import { addScheduleCommands } from "./application/schedule-commands.ts";
+import { addShardsCommand } from "./application/shards-command.ts";
 import { addArchiveCommands } from "./archive/archive-commands.ts";
 import { prepareProgram } from "./command-definition.ts";
 import { type CommandIo, processIo, withEscapedStderr } from "./command-io.ts";
@@ -51,6 +52,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   program.commandsGroup("Applications that call join():");
   addScheduleCommands(program, io);
   addHoldersCommand(program, io);
+  addShardsCommand(program, io);
   addMapCommands(program, io);
   addCounterCommands(program, io);
   addMachineCommands(program, io);

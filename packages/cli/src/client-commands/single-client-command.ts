@@ -27,6 +27,7 @@ const clientCommands: ReadonlyMap<string, () => Promise<AddCommands>> = new Map(
   ["elect", async () => (await import("./leases/elect-command.ts")).addElectCommand],
   ["schedule", async () => (await import("./application/schedule-commands.ts")).addScheduleCommands],
   ["holders", async () => (await import("./application/holders-command.ts")).addHoldersCommand],
+  ["shards", async () => (await import("./application/shards-command.ts")).addShardsCommand],
   ["map", async () => (await import("./application/map-commands.ts")).addMapCommands],
   ["counter", async () => (await import("./application/counter-commands.ts")).addCounterCommands],
   ["machine", async () => (await import("./application/machine-commands.ts")).addMachineCommands],

@@ -22,6 +22,7 @@ export class ShardGroup {
   /** The coordinator keeps it only as long as somebody else does. */
   private readonly groups: Map<string, ShardGroup>;
   private readonly removeTask: () => void;
+  private readonly stopMetering: (() => void) | undefined;
   private users = 0;
 
   /** A client's groups by name. */
@@ -49,6 +50,9 @@ export class ShardGroup {
     this.view = new ShardView(coordinator, name);
     this.board = coordinator.share("switchboard", () => new Switchboard(coordinator));
     this.caller = new ShardCaller(coordinator, this.view, this.board);
+    this.stopMetering = coordinator
+      .meterOf()
+      ?.followShards(name, () => ({ ...this.counts, ...this.caller.counts }));
     this.view.listeners.add((_, hasPlanInputChanged) => hasPlanInputChanged && this.closeUnusedLinks());
   }
 
@@ -74,6 +78,7 @@ export class ShardGroup {
       if (this.users > 0 || groups.get(this.name) !== this) return;
       groups.delete(this.name);
       this.removeTask();
+      this.stopMetering?.();
       this.view.mirror.close();
       this.closeUnusedLinks();
     });

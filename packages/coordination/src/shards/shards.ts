@@ -210,18 +210,23 @@ export class Shards<Methods> implements AsyncDisposable {
     ...[input, options = noOptions]: Arguments<Input<Methods[Name]>>
   ): Promise<Output<Methods[Name]>> {
     return new Promise((resolve, reject) => {
-      this.check("call", key, method, options);
-      const request = {
-        key,
-        method,
-        input: encodeValue(`the input of ${method}`, input),
-        isStream: false,
-        options,
-      };
-      this.group.caller.start(request, (reply) => {
-        if (reply instanceof ClientError) reject(reply);
-        else if (reply.kind === "result") resolve(decodeValue(reply.value) as Output<Methods[Name]>);
-      });
+      try {
+        this.check("call", key, method, options);
+        const request = {
+          key,
+          method,
+          input: encodeValue(`the input of ${method}`, input),
+          isStream: false,
+          options,
+        };
+        this.group.caller.start(request, (reply) => {
+          if (reply instanceof ClientError) reject(reply);
+          else if (reply.kind === "result") resolve(decodeValue(reply.value) as Output<Methods[Name]>);
+        });
+      } catch (error) {
+        this.group.caller.counts.refused++;
+        throw error;
+      }
     });
   }
 

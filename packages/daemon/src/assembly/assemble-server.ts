@@ -14,6 +14,8 @@ import { LockMetrics } from "../metrics/lock-metrics.ts";
 import { MachineMetrics } from "../metrics/machine-metrics.ts";
 import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
 import { ScheduleRecordMetrics } from "../metrics/schedule-record-metrics.ts";
+import { ShardMetrics } from "../metrics/shard-metrics.ts";
+import { ShardRecordMetrics } from "../metrics/shard-record-metrics.ts";
 import { Server } from "../server.ts";
 import { makeBudget } from "./member-budget.ts";
 import type { ServerSeams } from "./server-seams.ts";
@@ -76,11 +78,16 @@ async function assemble(
   const prefixOf = (): string | undefined => [...schedules.prefixes][0];
   const dashboard = new Dashboard(seams, { isEnabled: settings.dashboard !== false, prefixOf });
   const locks = new LockMetrics(() => clock.now());
-  const fromKeys = [new MachineMetrics(prefixOf), new ScheduleRecordMetrics(prefixOf)];
-  const plugIns = [registry, dashboard, ...fromKeys, schedules, locks];
+  const shards = new ShardMetrics(() => clock.now());
+  const fromKeys = [
+    new MachineMetrics(prefixOf),
+    new ScheduleRecordMetrics(prefixOf),
+    new ShardRecordMetrics(prefixOf),
+  ];
+  const plugIns = [registry, dashboard, ...fromKeys, schedules, locks, shards];
   const storeServer = await assembleStoreServer(settings, options, seams, budget, plugIns);
   try {
-    const server = new Server({ ...storeServer, registry: registry.api, schedules, locks, consul });
+    const server = new Server({ ...storeServer, registry: registry.api, schedules, locks, shards, consul });
     await consul?.open(server);
     options.init?.noteServing();
     return server;

@@ -7,13 +7,10 @@ import {
   lockKinds,
   type MeterReport,
   rateLimitsMax,
-  repeatReportMs,
+  reportValidMs,
   waitBoundsSeconds,
 } from "@quorate/coordination/meter-report";
 import { bucketsBy, countsBy, type MetricSet, type PlugIn } from "@quorate/server";
-
-/** The holds and waits of a process that has not reported for this long have ended with it. */
-const reportValidMs = 3 * repeatReportMs;
 
 /** Adds up the reports of the processes. A member to which none has reported has no series. */
 export class LockMetrics implements PlugIn {

@@ -1,6 +1,6 @@
 /**
- * The coordination section: who holds each singleton, mutex, lock and semaphore, the runs of each schedule, and a summary of state machines,
- * maps, counters and rate limits.
+ * The coordination section: who holds each singleton, mutex, lock and semaphore, the runs of each schedule, and a summary of shards, state
+ * machines, maps, counters and rate limits.
  */
 
 import {
@@ -12,6 +12,7 @@ import {
 } from "@quorate/coordination/key-layout";
 import type { Machines } from "@quorate/coordination/machine-status";
 import { scheduleKeys } from "@quorate/coordination/schedule-state";
+import type { AllShards } from "@quorate/coordination/shard-status";
 import { spanText } from "@quorate/foundation";
 import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, editableText, endOfPrefix, keyText, toBase64 } from "./bytes.ts";
@@ -38,6 +39,7 @@ import { ReadableKeys } from "./readable-keys.ts";
 import { ScheduleDialog } from "./schedule-dialog.ts";
 import { mayChangeSchedule } from "./schedule-requests.ts";
 import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
+import { fetchShards, shardList } from "./shard-rows.ts";
 import { grid, section, table } from "./tables.ts";
 
 const prefixName = "quorate-coordination-prefix";
@@ -56,6 +58,7 @@ const kinds: readonly Kind[] = [
   "machine",
   "counter",
   "rate-limit",
+  "shards",
 ];
 
 type Activity = {
@@ -74,6 +77,7 @@ type Activity = {
 };
 
 type Data = {
+  readonly shards: AllShards;
   readonly machines: Machines;
   readonly maps: Groups;
   readonly counters: Groups;
@@ -192,7 +196,8 @@ export class Coordination {
         "shared-data",
         "Shared data",
         () => this.open(),
-        this.data.view(({ machines, maps, counters, rateLimits }) => [
+        this.data.view(({ shards, machines, maps, counters, rateLimits }) => [
+          shardList(shards, nowMs),
           machineList(machines),
           list("Maps", maps, ["Entries"], ({ path, count }) => [
             h(
@@ -320,7 +325,7 @@ async function readActivity(api: Api, prefix: string, storedStart: string): Prom
   const needs = scheduleKeys.state;
   const [singletons, locks, semaphores, schedules, stored] = await Promise.all([
     readGroups(readable, `${prefix}singleton/`, "queue"),
-    readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`, `${prefix}machine/`]),
+    readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`, `${prefix}machine/`, `${prefix}shards/`]),
     readGroups(readable, `${prefix}semaphore/`, "queue"),
     readGroups(readable, `${prefix}schedule/`, "queue", { needs }),
     readGroups(readable, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
@@ -473,7 +478,8 @@ function countText(count: number, one: string, many: string): string {
 
 async function readData(api: Api, prefix: string): Promise<Data> {
   const readable = await ReadableKeys.load(api);
-  const [machines, maps, counters, rateLimits] = await Promise.all([
+  const [shards, machines, maps, counters, rateLimits] = await Promise.all([
+    fetchShards(readable, prefix),
     fetchMachines(readable, prefix),
     readGroups(readable, `${prefix}map/`, "count"),
     readGroups(readable, `${prefix}counter/`, "values"),
@@ -481,5 +487,5 @@ async function readData(api: Api, prefix: string): Promise<Data> {
   ]);
   // The empty name holds the floor and the raises.
   const named = counters.groups.filter(({ name }) => name.length > 0);
-  return { machines, maps, counters: { ...counters, groups: named }, rateLimits };
+  return { shards, machines, maps, counters: { ...counters, groups: named }, rateLimits };
 }

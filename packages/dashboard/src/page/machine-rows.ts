@@ -2,7 +2,14 @@
  * The state machines in the coordination section: their versions, sizes, replicas and problems.
  */
 
-import { type MachineStatus, type Machines, readMachines } from "@quorate/coordination/machine-status";
+import {
+  type KeyRead,
+  type MachineStatus,
+  type Machines,
+  type ReadKey,
+  readMachines,
+} from "@quorate/coordination/machine-status";
+import type { StoredKey } from "@quorate/coordination/shard-status";
 import { sizeText } from "../assessment.ts";
 import { bytesOf, fromBase64 } from "./bytes.ts";
 import { textOf } from "./coordination-records.ts";
@@ -17,15 +24,22 @@ const head = ["Name", "Active version", "State", "Replicas", "Problems"];
 
 /** Reads through the gateway. @throws ApiError */
 export function fetchMachines(readable: ReadableKeys, prefix: string): Promise<Machines> {
+  return readMachines(prefix, machinesMax, readerOf(readable));
+}
+
+/** Performs the reads of a status through the gateway. They throw ApiError. */
+export function readerOf(readable: ReadableKeys): (request: KeyRead) => Promise<(ReadKey & StoredKey)[]> {
   const decode = (base64 = ""): string => new TextDecoder().decode(fromBase64(base64));
-  return readMachines(prefix, machinesMax, async ({ from, to, limit, keysOnly }) => {
+  return async ({ from, to, limit, keysOnly }) => {
     const { kvs = [] } = await readable.read(bytesOf(from), bytesOf(to), { limit, keys_only: keysOnly });
-    return kvs.map(({ key, value, version }) => ({
+    return kvs.map(({ key, value, version, create_revision, lease = "0" }) => ({
       key: decode(key),
       value: decode(value),
       version: Number(version),
+      createRevision: Number(create_revision),
+      isLeased: lease !== "0",
     }));
-  });
+  };
 }
 
 /** A heading and a table with one row for each machine. */

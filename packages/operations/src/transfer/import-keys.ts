@@ -23,6 +23,7 @@ import {
 } from "./import-writer.ts";
 import { planMachines } from "./machine-import.ts";
 import { splitBatches } from "./record-batches.ts";
+import { isShardRecord } from "./shard-import.ts";
 import { TargetReader } from "./target-reader.ts";
 
 /** Options of {@link importKeys}. Progress has the phases `import` and `verify`, and counts keys. */
@@ -78,6 +79,7 @@ const examplesMax = 5;
  * verification does not throw: check `verification.isComplete`. A state machine is copied whole or not at all: one that the target has
  * in another state is never overwritten, and one in the format of release 0.7.0 is rejected. Under the default `coordination.prefix`,
  * a schedule that the target has is kept, and a counter is never lowered. If the import creates or changes a counter, its `next` rejects until its `raise` is called.
+ * The keys of `cluster.shards` are not copied.
  * @throws OperationError `aborted`, `conflict`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
  * `invalid-argument`, `failed`; ClientError
  */
@@ -126,7 +128,8 @@ async function copy(
 ): Promise<ImportResult> {
   await rejectSameCluster(target, source);
   const isCopied = await planMachines(target, await source.machines(settings.signal), settings.onConflict);
-  const isWanted = (record: ExportRecord): boolean => isCopied(record) && !isCounterGuard(record);
+  const isWanted = (record: ExportRecord): boolean =>
+    isCopied(record) && !isCounterGuard(record) && !isShardRecord(record);
   const writer = new ImportWriter(target, source, settings.leases, settings.onConflict);
   const { counts } = writer;
   try {

@@ -37,7 +37,7 @@ export type ImportCounts = {
   read: number;
   written: number;
   unchanged: number;
-  /** Skipped because of the lease mode, because their lease had expired, or as keys of a machine's replicas, of a machine that was kept, or of counters' raises. */
+  /** Skipped because of the lease mode, because their lease had expired, or as keys of a machine's replicas, of a machine that was kept, of shards, or of counters' raises. */
   skipped: number;
   /** Present with a different value, which was kept. A higher counter is kept even by `overwrite`. */
   conflicts: number;

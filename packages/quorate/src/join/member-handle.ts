@@ -152,7 +152,7 @@ export class MemberHandle {
     this.outbox.send({ kind: "schedule", sample });
   }
 
-  /** Adds to the member's metrics of locks and rate limits. */
+  /** Adds to the member's metrics of locks, rate limits and shards. */
   noteMeter(report: MeterReport): void {
     this.outbox.send({ kind: "meter", report });
   }

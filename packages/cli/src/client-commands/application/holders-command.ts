@@ -93,6 +93,7 @@ of the request is known, because the holder may have waited. In JSON, a mutex ha
         "map",
         "machine",
         "rate-limit",
+        "shards",
       ] as const;
       rows.push(
         ...(await readLocks(

@@ -82,7 +82,10 @@ export class ShardHolds implements Destination {
     isClosing: boolean,
   ): void {
     const before = [...this.wanted, ...this.toRelease.keys()];
-    if (lease !== this.lease) this.claimed.clear();
+    if (lease !== this.lease) {
+      this.claimed.clear();
+      for (const hold of this.host.view.holds.values()) if (hold.lease === 0n) before.push(hold.shard);
+    }
     [this.wanted, this.lease, this.isClosing] = [wanted, lease, isClosing];
     this.review(new Set([...before, ...changed, ...wanted, ...this.held.keys()]));
   }
@@ -209,7 +212,9 @@ export class ShardHolds implements Destination {
     const held = this.held.get(shard);
     const isLost = held !== undefined && held.hold.fencingToken !== own?.token && held.isExclusive();
     if (isLost) held.lose(this.lostError("its key was deleted"));
-    if (held === undefined && own !== undefined) this.toRelease.set(shard, own.token);
+    // A key without a lease is a copy, which would never expire.
+    const unused = stored?.lease === 0n ? stored : own;
+    if (held === undefined && unused !== undefined) this.toRelease.set(shard, unused.token);
     else this.toRelease.delete(shard);
     if (held === undefined && stored === undefined && isWanted) this.toClaim.add(shard);
     else this.toClaim.delete(shard);

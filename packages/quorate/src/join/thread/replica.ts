@@ -131,7 +131,9 @@ export class Replica {
     if (server === null && (sample ?? meter) !== undefined)
       this.client?.report({ ...(sample && { sample }), ...(meter && { meter }) });
     if (sample !== undefined) server?.schedules.note(sample);
-    if (meter !== undefined) server?.locks.note(meter);
+    if (meter === undefined) return;
+    server?.locks.note(meter);
+    server?.shards.note(meter);
   }
 
   /** Updates the metric of the schedules on which no process reports. Never rejects. */
