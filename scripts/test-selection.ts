@@ -18,7 +18,8 @@ export const longTests = Object.entries({
   consul: ["growth", "memory-budget"],
   member: ["durable-chaos", "durable-state", "lost-majority"],
   operations: ["operations"],
-  server: ["growth", "overload", "registry-memory"],
+  "registry-server": ["server-memory"],
+  server: ["growth", "overload"],
   store: ["damage", "large-commands", "lmdb-churn", "short-steps", "versions-model"],
   "store-member": ["backpressure", "encryption-chaos", "large-deletions", "repair"],
 }).flatMap(([folder, names]) => names.map((name) => `packages/${folder}/test/${name}.test.ts`));

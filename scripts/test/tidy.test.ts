@@ -173,7 +173,7 @@ describe("layering", () => {
     });
     assert.deepEqual(
       found.filter((one) => one.endsWith(" layering")),
-      ["packages/member/src/start.ts:1 layering", "packages/daemon/src/server.ts:1 layering"],
+      ["packages/daemon/src/server.ts:1 layering", "packages/member/src/start.ts:1 layering"],
     );
   });
 

@@ -438,7 +438,15 @@ describe("commands on a dedicated member", () => {
     await shell.ok(`snapshot save ${backup}`);
     await using client = await connect({ endpoints: shell.endpoints.split(",") });
     await client.schedule("a", "0 0 1 1 *", () => undefined).pause();
-    await client.machine("a", defineMachine({ initial: {}, commands: {} }));
+    const machine = await client.machine(
+      "a",
+      defineMachine({
+        initial: {},
+        commands: {
+          wait: (_, __: undefined, { setTimer }) => setTimer("t", { afterMs: 3_600_000, command: "wait" }),
+        },
+      }),
+    );
     // Values for placeholders, and flags that keep a command's run short.
     const fill = async (command: string): Promise<string> =>
       command
@@ -446,6 +454,7 @@ describe("commands on a dedicated member", () => {
         .replace("update ID", `update ${/Member +(\w+)/.exec(learner)?.[1]}`)
         .replace(/ ID$/, ` ${members[0].id}`)
         .replace(/BACKUP|DATA_DIR\S+/, backup)
+        .replace(/TASK$/, await machine.propose("wait").then(() => "timer/t"))
         .replace("ARCHIVE", archive)
         .replace("NEW_DIR", join(dir, randomBytes(4).toString("hex")))
         .replace("REVISION", revisionIn(await shell.ok("put k v -w fields")))

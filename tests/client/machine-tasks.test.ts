@@ -364,6 +364,11 @@ simulatedTest(
       { idRetentionMs: Number.POSITIVE_INFINITY },
       { effects: { mail: "send" } },
       { effects: () => 0 },
+      {
+        effects: new (class {
+          mail() {}
+        })(),
+      },
     ])
       await assert.rejects(
         open(options as never),

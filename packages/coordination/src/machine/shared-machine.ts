@@ -536,10 +536,14 @@ function openCopies(coordinator: Coordinator): Map<string, readonly OpenCopy[]> 
 }
 
 function checkHandlers(what: string, handlers: unknown): void {
-  if (typeof handlers !== "object" || Array.isArray(handlers) || handlers instanceof Map)
+  // The methods of a class's instance are not its own properties, so its effects would wait for ever.
+  if (
+    typeof handlers !== "object" ||
+    Object.getPrototypeOf(Object.getPrototypeOf(handlers ?? {}) ?? Object.prototype) !== null
+  )
     throw new ClientError(
       "invalid",
-      `${what} must be an object of functions, such as { mail: (input, { id }) => … }`,
+      `${what} must be a plain object of functions, such as { mail: (input, { id }) => … }`,
     );
   for (const [name, handler] of Object.entries(handlers ?? {}))
     checkFunction(`the handler of the effect ${name}`, handler);

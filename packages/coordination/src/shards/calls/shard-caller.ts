@@ -218,7 +218,7 @@ export class ShardCaller implements LaneDeps {
       );
     const why =
       view.processes.size === 0
-        ? "no process has declared it with an open"
+        ? "no process has declared it with an open, or only those with clientOnly"
         : "it has had no holder that takes calls";
     const problem = `no result of ${method} for ${this.describe(key)} ${withinText(timeoutMs)}`;
     return new ClientError("timeout", isSent ? problem : `${problem}: ${why}`, { isTransient: true });

@@ -20,6 +20,18 @@ const iterationBytesMax = 64 * 1024;
 const queuedBytesMax = 8 * 1024 * 1024;
 /** How long a closed pipe waits for the other end to read the rest. */
 const closeWaitMs = 30_000;
+/** All pipes of a thread together get one turn in this time, which is 32 MiB a second. A thread that is always busy waits long for a core. */
+const turnMs = 2;
+let nextTurnAtMs = 0;
+
+/** Calls back when a pipe that has used up its bytes may go on. */
+function atNextTurn(callback: () => void): void {
+  const nowMs = performance.now();
+  const delayMs = nextTurnAtMs - nowMs;
+  nextTurnAtMs = Math.max(nextTurnAtMs, nowMs) + turnMs;
+  if (delayMs < 1) setImmediate(callback);
+  else setTimeout(callback, delayMs);
+}
 
 export class PacedSocket {
   /** Resolves when the socket is gone. */
@@ -31,7 +43,7 @@ export class PacedSocket {
   private queue: Uint8Array[] = [];
   private queuedBytes = 0;
   private unconsumedBytes = 0;
-  /** What has passed since this direction last waited for the next iteration. */
+  /** What has passed since this direction last waited for its turn. */
   private writtenBytes = 0;
   private readBytes = 0;
   private closeTimer: NodeJS.Timeout | undefined;
@@ -101,7 +113,7 @@ export class PacedSocket {
       this.writtenBytes += count;
       this.listener?.onSent?.(count);
       if (this.writtenBytes < iterationBytesMax) continue;
-      setImmediate(() => {
+      atNextTurn(() => {
         this.writtenBytes = 0;
         this.flush();
       });
@@ -112,8 +124,8 @@ export class PacedSocket {
   private read(bytes: Buffer): void {
     this.unconsumedBytes += bytes.length;
     this.readBytes += bytes.length;
-    if (this.readBytes >= iterationBytesMax)
-      setImmediate(() => {
+    if (this.readBytes >= iterationBytesMax && this.readBytes - bytes.length < iterationBytesMax)
+      atNextTurn(() => {
         this.readBytes = 0;
         this.regulate();
       });

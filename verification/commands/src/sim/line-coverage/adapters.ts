@@ -16,9 +16,9 @@ export const adapters: Readonly<Record<string, readonly string[]>> = {
     "etcd-client/src/calls/grpc-connection.ts",
     "discovery/src/grpc.ts",
     "rpc/src/listen/tls-credentials.ts",
-    "server/src/registry/probes/host-addresses.ts",
-    "server/src/registry/probes/http2-probes.ts",
-    "server/src/registry/probes/name-resolver.ts",
+    "registry-server/src/probes/host-addresses.ts",
+    "registry-server/src/probes/http2-probes.ts",
+    "registry-server/src/probes/name-resolver.ts",
     "transport/src/certificates/tls-identity.ts",
   ],
   "threads and V8's profiler": [
