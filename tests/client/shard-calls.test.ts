@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { Client, type ClientError, type Shards } from "@quorate/client";
+import { Client, type ClientError, type ShardHold, type Shards } from "@quorate/client";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { shardOf } from "../../packages/coordination/src/shards/shard-layout.ts";
 import { keysUpTo, setUpRooms } from "./shard-processes.ts";
@@ -431,3 +431,34 @@ simulatedTest(
     }
   },
 );
+
+for (const [stopTimeoutMs, expected] of [
+  [Number.POSITIVE_INFINITY, ["work ends", "closed"]],
+  [2000, ["closed", "work ends"]],
+] as const)
+  simulatedTest(
+    `a close waits for the work of a lost shard, with stopTimeoutMs ${stopTimeoutMs}`,
+    async (rig) => {
+      const { caller, wait } = await setUpRooms(rig);
+      const [{ client }, operator] = [await caller(), await caller()];
+      const events: string[] = [];
+      const [begun, ended] = [Promise.withResolvers<Uint8Array | string>(), Promise.withResolvers<void>()];
+      const work = async ({ held }: ShardHold): Promise<void> => {
+        begun.resolve(held.key);
+        await wait(20_000);
+        events.push("work ends");
+        ended.resolve();
+      };
+      client.shards("feeds", work, {
+        keys: ["news"],
+        ttlSeconds: 2,
+        stopTimeoutMs,
+        onError: () => undefined,
+      });
+      const key = await begun.promise;
+      const closed = client.close().then(() => events.push("closed"));
+      await operator.client.delete(key);
+      await Promise.all([closed, ended.promise]);
+      assert.deepEqual(events, expected);
+    },
+  );

@@ -69,6 +69,11 @@ export class HeldShard implements ShardState {
     return Array.from(this.objects.values(), ({ key, work }) => ({ key, work }));
   }
 
+  /** Resolves when its objects have ended, once its signal is aborted. */
+  get workEnded(): Promise<unknown> {
+    return Promise.all(Array.from(this.objects.values(), (object) => object.ended));
+  }
+
   /** Reading the clock ends a lease that has expired, and so this hold. */
   readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
 
@@ -155,7 +160,7 @@ export class HeldShard implements ShardState {
   private async passOn(): Promise<void> {
     const { coordinator, owner, stopTimeoutMs, ttlSeconds, view } = this.host;
     const { shutdown, caller } = coordinator;
-    const ended = Promise.all(Array.from(this.objects.values(), (object) => object.ended));
+    const ended = this.workEnded;
     const nowMs = coordinator.clock.now();
     const leftMs = Math.max(0, (this.stop?.atMs ?? nowMs) + stopTimeoutMs - nowMs);
     if (this.objects.size === 0) await ended;

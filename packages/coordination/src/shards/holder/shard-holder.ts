@@ -52,6 +52,7 @@ export class ShardHolder {
   private parts: Parts | null = null;
   private lease: Lease | null = null;
   private birth = 0;
+  private stopMs = 0;
   private isSettled = false;
   /** Whether a stop has waited long enough for the plan that names the successors. */
   private isLeaving = false;
@@ -62,7 +63,7 @@ export class ShardHolder {
 
   constructor(host: Host, options: HolderOptions) {
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.stopped = promise;
+    this.stopped = promise.then(() => this.awaitOutlived());
     this.resolveStopped = resolve;
     this.host = host;
     this.options = options;
@@ -88,6 +89,7 @@ export class ShardHolder {
   /** Begins the handover. */
   stop(): Promise<void> {
     if (this.stopping.signal.aborted) return this.stopped;
+    this.stopMs = this.host.coordinator.clock.now();
     this.stopping.abort();
     const leave = (): void => {
       this.isLeaving = true;
@@ -130,6 +132,15 @@ export class ShardHolder {
     while (!this.isDone) await this.sleep(Number.POSITIVE_INFINITY);
     for (const cleanUp of this.cleanUps) cleanUp();
     this.resolveStopped();
+  }
+
+  /** A stop waits for the work of a lost shard like any other, although nothing is left to hand over. */
+  private async awaitOutlived(): Promise<void> {
+    const { coordinator, owner, stopTimeoutMs } = this.host;
+    const work = Array.from(this.parts?.holds.outlived ?? [], ({ workEnded }) => workEnded);
+    const leftMs = this.stopMs + stopTimeoutMs - coordinator.clock.now();
+    if (work.length > 0 && leftMs > 0)
+      await coordinator.shutdown.workEndsWithin(owner, Promise.all(work), leftMs);
   }
 
   /** Resolves when the lease has ended, or nothing is left under it after a stop. */

@@ -35,6 +35,8 @@ const blockedMax = 5;
 /** Takes, serves, drains and releases one process's shards. Its owner commits the writes. */
 export class ShardHolds implements Destination {
   readonly held = new Map<string, HeldShard>();
+  /** Shards that were lost and have passed on, although their work still runs. */
+  readonly outlived = new Set<HeldShard>();
   private readonly host: Host;
   private readonly process: string;
   private readonly onChange: () => void;
@@ -241,6 +243,10 @@ export class ShardHolds implements Destination {
       this.onChange();
     },
     onEnded: (shard) => {
+      if (shard.blocked.length > 0 && !this.givenUp.has(shard)) {
+        this.outlived.add(shard);
+        void shard.workEnded.then(() => this.outlived.delete(shard));
+      }
       for (const set of [this.toDrain, this.draining, this.blocked, this.givenUp]) set.delete(shard);
       this.held.delete(shard.id);
       this.review([shard.id]);
