@@ -308,9 +308,9 @@ test("holders tells a grant from a request, and a mutex from a semaphore", {
     grantedAt: string | null;
     requestedAt: string | null;
   };
-  const rowOf = async (name: string): Promise<Row> =>
-    (JSON.parse((await run("holders", "-w=json")).stdout) as Row[]).find((row) => row.name === name) ??
-    assert.fail(name);
+  const findRow = async (name: string): Promise<Row | undefined> =>
+    (JSON.parse((await run("holders", "-w=json")).stdout) as Row[]).find((row) => row.name === name);
+  const rowOf = async (name: string): Promise<Row> => (await findRow(name)) ?? assert.fail(name);
   const cart = cluster.mutex("cart");
   await cluster.put("/quorate/singleton/consumer/1", '{"replica":"former"}');
   await cluster.put("/quorate/semaphore/old/1", '{"replica":"former","weight":1,"limit":1}');
@@ -337,11 +337,11 @@ test("holders tells a grant from a request, and a mutex from a semaphore", {
   await cart.acquire({ owner: "checkout", holdMs: 180_000 });
   assert.equal((await rowOf("cart")).grantedAt, granted);
 
-  // The member may take its first sample of the revision only now.
+  // The member may take its first sample of the revision only now, and it reuses a search for locks for one second.
   await until(async () => {
     await using _ = await cluster.lock("order");
     const locked = new Date().toISOString();
-    const { requestedAt } = await rowOf("order");
+    const requestedAt = (await findRow("order"))?.requestedAt ?? null;
     assert.ok((requestedAt ?? "") <= locked);
     return requestedAt !== null;
   });

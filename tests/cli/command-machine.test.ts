@@ -87,7 +87,7 @@ describe("machines", () => {
     const effects = { mail: () => assert.fail("no\nroute") };
     const machine = await (await replica(context)).machine("tasks", code, { effects });
     await machine.propose("leave");
-    const failure = /! failing: 1 effect; (effect\/[\w-]+) \(mail\), attempt \d: no\\u000aroute\n/;
+    const failure = /! failing: 1 effect; (effect\/[\w.-]+) \(mail\), attempt \d: no\\u000aroute\n/;
     const [, effect = ""] = await until(async () => failure.exec(await shell.ok("machine list")));
     await machine.close();
     assert.match(

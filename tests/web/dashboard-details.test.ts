@@ -104,10 +104,10 @@ test("the dashboard's details", { skip: noChromium, timeout: 300_000 }, async (c
     for (const at of range(11)) await client.mutex(`cart-${at}`).acquire({ owner: "a", holdMs: 600_000 });
     await Promise.all([...range(11).map((at) => register("many", `many-${at}`)), register("few", "few-0")]);
     await open("coordination");
-    await sees("Locks", /cart-10/);
+    await sees("Mutexes", /cart-10/);
     await sees("Singletons", /consumer/);
-    await browser.type("[data-kind=Locks] input", "cart-7");
-    await sees("Locks", /1 of 11 rows match/);
+    await browser.type("[data-kind=Mutexes] input", "cart-7");
+    await sees("Mutexes", /1 of 11 rows match/);
     await sees("Singletons", /consumer/);
     await browser.press(/^Services$/);
     await browser.press(/^many$/);
