@@ -42,7 +42,7 @@ const print = startTable({
 async function start(pending: number): Promise<Side> {
   const ports = await freePorts(3);
   const launch = async (port: number): Promise<Replica> => {
-    const replica = new RemoteProcess<Calls>(new URL("replica.ts", import.meta.url));
+    const replica = new RemoteProcess<Calls>(new URL("./replica.ts", import.meta.url));
     running.push(replica);
     await replica.call("join", { ports, port, dataDir: join(folder, `${port}`) });
     return replica;

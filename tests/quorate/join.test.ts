@@ -141,6 +141,7 @@ suite("one replica", () => {
   test("has a close, a destroy and a schedule that work as callbacks", async () => {
     for (const end of ["close", "destroy"] as const) {
       await using cluster = await join({ log });
+      // oxlint-disable-next-line typescript/unbound-method -- the test shows that they are bound
       const { schedule, [end]: stop } = cluster;
       assert.equal(schedule("report", "@manual", () => undefined).name, "report");
       await Reflect.apply(stop, process, end === "close" ? ["SIGTERM", 15] : []);

@@ -15,7 +15,7 @@
  * A trace that reaches its size limit ends early, with an event that reports this, and with `otherData.truncated` set.
  */
 
-import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
+import { constants, type PerformanceEntry, PerformanceObserver, performance } from "node:perf_hooks";
 import { setImmediate } from "node:timers/promises";
 import type { Member, MemberEvent } from "@quorate/member";
 
