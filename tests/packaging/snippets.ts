@@ -109,7 +109,7 @@ export async function compileSnippets({ folder }: Project, snippets = all, check
     writeFileSync(join(place, file), text);
   }
   mkdirSync(join(place, "node_modules"));
-  for (const name of ["fastify", "@grpc", "@verrou"])
+  for (const name of ["fastify", "@grpc", "@verrou", "@types"])
     symlinkSync(join(root, "node_modules", name), join(place, "node_modules", name));
   const typeRoots = [join(root, "node_modules/@types")];
   const compilerOptions = {

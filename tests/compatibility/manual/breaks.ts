@@ -15,4 +15,19 @@ export type Break = {
   readonly error: RegExp | null;
 };
 
-export const breaks: readonly Break[] = [];
+const newColumns = "Read `-w json` in scripts that parse `quorate holders` or `quorate schedule list`.";
+
+export const breaks: readonly Break[] = [
+  {
+    name: "docs/tutorial.md",
+    step: newColumns,
+    edit: { from: "WAITING  LEASE", to: "WAITING  SINCE  LEASE" },
+    error: /WAITING \+LEASE/,
+  },
+  {
+    name: "docs/tutorial.md",
+    step: newColumns,
+    edit: { from: "STATUS     DETAIL", to: "STATUS     DURATION  DETAIL" },
+    error: /STATUS \+DETAIL/,
+  },
+];
