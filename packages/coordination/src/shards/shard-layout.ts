@@ -42,7 +42,7 @@ export type ProcessRecord = {
   readonly address: string | null;
   readonly mode: ShardMode;
   /** The create revision of its first record, or 0 in that record. It orders the processes by age. */
-  readonly birth: number;
+  readonly firstRevision: number;
   /** Whether it has run for its `settleMs`. */
   readonly isSettled: boolean;
   readonly isClosing: boolean;
@@ -86,7 +86,7 @@ export function readProcess(text: string): ProcessRecord | null {
     typeof record?.replica === "string" &&
     (record.address === null || typeof record.address === "string") &&
     isMode(record.mode) &&
-    Number.isInteger(record.birth) &&
+    Number.isInteger(record.firstRevision) &&
     Array.isArray(record.blocked) &&
     record.blocked.every(
       (one: ProcessRecord["blocked"][number] | null) =>

@@ -127,12 +127,16 @@ export function recordsOf({ from }: KeyRead, keys: readonly StoredKey[]): ShardR
       if (record !== null)
         processes.push([
           rest.slice(shardKeys.processes.length),
-          { ...record, birth: record.birth || createRevision },
+          { ...record, firstRevision: record.firstRevision || createRevision },
         ]);
     }
   }
   if (plan === null && processes.length + holds.size === 0) return null;
-  return { plan, holds, processes: new Map(processes.sort(([, one], [, other]) => one.birth - other.birth)) };
+  return {
+    plan,
+    holds,
+    processes: new Map(processes.sort(([, one], [, other]) => one.firstRevision - other.firstRevision)),
+  };
 }
 
 /** Sums up the records of a name. */

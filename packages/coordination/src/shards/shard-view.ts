@@ -16,7 +16,7 @@ import {
   shardOf,
 } from "./shard-layout.ts";
 
-/** A process's record. Its `birth` is never 0. */
+/** A process's record. Its `firstRevision` is never 0. */
 export type KnownProcess = ProcessRecord & {
   readonly id: string;
   readonly text: string;
@@ -110,7 +110,7 @@ export class ShardView {
         else
           this.processes.set(id, {
             ...record,
-            birth: record.birth || keyValue.createRevision,
+            firstRevision: record.firstRevision || keyValue.createRevision,
             id,
             text,
             lease: keyValue.lease,

@@ -49,7 +49,7 @@ export class Planner {
     const { plan, storedPlan, processes } = view;
     const nowMs = coordinator.clock.now();
     const all = [...processes.values()].sort(
-      (one, other) => one.birth - other.birth || (one.id < other.id ? -1 : 1),
+      (one, other) => one.firstRevision - other.firstRevision || (one.id < other.id ? -1 : 1),
     );
     const live = all.filter((one) => one.mode === mode && !one.isClosing);
     const missed = plan?.seats.filter(({ id }) => !processes.has(id)) ?? [];

@@ -51,7 +51,7 @@ export class ShardHolder {
   private readonly emptied = new AbortController();
   private parts: Parts | null = null;
   private lease: Lease | null = null;
-  private birth = 0;
+  private firstRevision = 0;
   private stopMs = 0;
   private isSettled = false;
   /** Whether a stop has waited long enough for the plan that names the successors. */
@@ -246,17 +246,19 @@ export class ShardHolder {
     const stored = view.processes.get(id);
     const { address } = options.reception;
     // A process that nobody can call yet takes no shards.
-    if (address === "" && this.birth === 0 && stored === undefined) {
+    if (address === "" && this.firstRevision === 0 && stored === undefined) {
       this.planAtMs = Number.POSITIVE_INFINITY;
       return [];
     }
-    this.birth ||= stored?.birth ?? 0;
+    this.firstRevision ||= stored?.firstRevision ?? 0;
     const { isSettled } = this;
     const record: ProcessRecord = {
-      ...{ replica: coordinator.replica, meta: options.meta, address, mode, birth: 0 },
+      ...{ replica: coordinator.replica, meta: options.meta, address, mode, firstRevision: 0 },
       ...{ isSettled, isClosing: this.stopping.signal.aborted, blocked: holds.blockedKeys },
     };
-    const texts = [record, { ...record, birth: this.birth }].map((one) => JSON.stringify(one));
+    const texts = [record, { ...record, firstRevision: this.firstRevision }].map((one) =>
+      JSON.stringify(one),
+    );
     if (stored?.lease !== lease.id || !texts.includes(stored.text))
       return [
         {
