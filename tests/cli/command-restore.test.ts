@@ -295,7 +295,8 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
     const args = ["watch", "", "--prefix", "--rev", "15", "--prev-kv", ...root];
     const { stdout } = await runEtcdctl(endpoint, args, {
       onOutput: (text, end) => {
-        if (/DELETE\nt2\nb\nt2\n/.test(text)) end();
+        // etcdctl writes each line by itself, and the event's last one is empty.
+        if (text.includes("DELETE\nt2\nb\nt2\n\n")) end();
       },
     });
     return stdout;

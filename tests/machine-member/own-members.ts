@@ -103,8 +103,9 @@ export async function ownMembers(context: TestContext, all: readonly string[] = 
   /** The commands after `first` stay uncommitted. */
   const startWithoutCommits = async (machine: ReturnType<typeof listMachine>): Promise<ListMember> => {
     const { promise: committed, resolve } = Promise.withResolvers<void>();
+    // The interval begins with the first periodic commit, which may even precede the election.
     const onEvent: NodeSettings["onEvent"] = ({ event }) =>
-      void (event.kind === "state-flushed" && event.index > 1 && resolve());
+      void (event.kind === "state-flushed" && resolve());
     const one = await start("a", machine, { limits: { flushIntervalMs: 60_000 }, onEvent });
     await Promise.all([one.propose("first", patient), committed]);
     return one;
