@@ -227,3 +227,52 @@ simulatedTest("a holder that loses its lease during a write reports only the los
   assert.equal(errors.length, 1, errors.join("\n"));
   assert.match(errors.join(), /shards "rooms" is lost/);
 });
+
+simulatedTest(
+  "a close serves most keys while its successor is stalled, and ends after 2 s anyway",
+  async (rig) => {
+    const { start, events, wait } = await setUpRooms(rig);
+    const all = keysUpTo(600);
+    const [a, b] = [await start("a", { keys: all }), await start("b", { keys: all })];
+    await untilLoads(rig, a.rooms, { a: 300, b: 300 }, all);
+    await b.proxy.stop();
+    events.length = 0;
+    const startMs = rig.clock.now();
+    const closed = a.close();
+    await wait(150);
+    assert.equal(events.filter((event) => event.startsWith("a disposes")).length, 16);
+    await closed;
+    assert.equal(Math.round((rig.clock.now() - startMs) / 1_000), 2);
+    await b.proxy.start();
+    await untilLoads(rig, b.rooms, { b: 600 }, all);
+  },
+);
+
+simulatedTest("a close does not wait between batches that its successor has claimed", async (rig) => {
+  const { start } = await setUpRooms(rig);
+  const all = keysUpTo(600);
+  const [a, b] = [await start("a", { keys: all }), await start("b", { keys: all })];
+  await untilLoads(rig, a.rooms, { a: 300, b: 300 }, all);
+  const startMs = rig.clock.now();
+  await a.close();
+  await untilLoads(rig, b.rooms, { b: 600 }, all);
+  assert.ok(rig.clock.now() - startMs < 1_000, `${rig.clock.now() - startMs} ms`);
+});
+
+simulatedTest("only a process that has called another opens a link to a new one", async (rig) => {
+  const { start, caller, wait } = await setUpRooms(rig);
+  await start("a");
+  const [busy, idle] = [await caller(), await caller()];
+  await busy.rooms.call("lobby", "where");
+  const opened = [busy, idle].map(({ links }) => {
+    const [addresses, open]: [string[], typeof links.open] = [[], links.open.bind(links)];
+    links.open = (address, listener) => {
+      addresses.push(address);
+      return open(address, listener);
+    };
+    return addresses;
+  });
+  const b = await start("b");
+  await wait(1_000);
+  assert.deepEqual(opened, [[b.links.address], []]);
+});

@@ -24,6 +24,8 @@ export class ShardGroup {
   private readonly removeTask: () => void;
   private readonly stopMetering: (() => void) | undefined;
   private users = 0;
+  /** Those of the processes that the view showed last. */
+  private addresses: ReadonlySet<string | null> = new Set();
 
   /** A client's groups by name. */
   static allOf(coordinator: Coordinator): Map<string, ShardGroup> {
@@ -53,7 +55,11 @@ export class ShardGroup {
     this.stopMetering = coordinator
       .meterOf()
       ?.followShards(name, () => ({ ...this.counts, ...this.caller.counts }));
-    this.view.listeners.add((_, hasPlanInputChanged) => hasPlanInputChanged && this.closeUnusedLinks());
+    this.view.listeners.add((_, hasPlanInputChanged) => {
+      if (!hasPlanInputChanged) return;
+      this.closeUnusedLinks();
+      this.linkToNewProcesses();
+    });
   }
 
   /** Stops the earlier holders, as a hot reload needs it. */
@@ -82,6 +88,16 @@ export class ShardGroup {
       this.view.mirror.close();
       this.closeUnusedLinks();
     });
+  }
+
+  /** A process that calls others will call a new one too, and the keys that move there should not wait for a handshake. */
+  private linkToNewProcesses(): void {
+    const { view, board, addresses } = this;
+    const others = [...view.processes.values()].filter(({ id }) => !board.isLocal(id));
+    this.addresses = new Set(others.map(({ address }) => address));
+    if (!board.hasLinked) return;
+    for (const { address, isClosing } of others)
+      if (address && !isClosing && !addresses.has(address)) board.linkTo(address);
   }
 
   private closeUnusedLinks(): void {

@@ -18,6 +18,8 @@ const reopenLimits = { firstMs: 20, maxMs: 250, jitter: 0.2 };
 export class Switchboard implements Destination {
   /** The longest TTL of this client's shards. A process may be silent for that long. */
   ttlSeconds = 0;
+  /** Whether this client has ever opened a link. */
+  hasLinked = false;
   private readonly coordinator: Coordinator;
   private readonly holders = new Map<
     string,
@@ -100,6 +102,7 @@ export class Switchboard implements Destination {
     if (known?.isRetired === true) retired.add(known);
     else if (known !== undefined) return known;
     if (links === null) return null;
+    this.hasLinked = true;
     const failed = failures.get(address) ?? 0;
     const link: OutgoingLink = new OutgoingLink(coordinator, {
       links,

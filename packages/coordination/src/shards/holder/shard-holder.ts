@@ -150,7 +150,7 @@ export class ShardHolder {
     onSuccess: () => void,
   ): Promise<void> {
     const { coordinator, view } = this.host;
-    const { clock, random, caller } = coordinator;
+    const { clock, random } = coordinator;
     const { holds } = (this.parts ??= this.begin(lease));
     const forget = onAbort(lease.signal, () => {
       const error = lostError(view.subject, lease.signal.reason);
@@ -162,7 +162,7 @@ export class ShardHolder {
     this.follow();
     for (let failures = 0; lease.isHeld() && !this.isDone;) {
       try {
-        if (view.mirror.revision === 0) await view.mirror.sync(caller.settings.requestTimeoutMs, signal);
+        if (view.mirror.revision === 0) await this.awaitView(signal);
         const writes = this.findWrites(lease);
         if (writes.length === 0) await this.sleep(this.planAtMs - clock.now());
         else await this.commit(writes, signal);
@@ -178,6 +178,14 @@ export class ShardHolder {
     this.follow();
     // A lease that cannot be revoked expires.
     if (lease.isHeld()) await lease.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+  }
+
+  /** A load is current, so only one that is late or has failed needs `sync`, which scans all keys again. Throws ClientError. */
+  private async awaitView(signal: AbortSignal): Promise<void> {
+    const { mirror } = this.host.view;
+    await mirror.until(() => mirror.revision > 0 || mirror.error !== null, watchMs, signal);
+    if (mirror.revision === 0)
+      await mirror.sync(this.host.coordinator.caller.settings.requestTimeoutMs, signal);
   }
 
   private begin(lease: Lease): Parts {
@@ -214,12 +222,18 @@ export class ShardHolder {
 
   /** Passes the plan on to the holds. */
   private follow(changed: readonly string[] = []): void {
-    const { parts } = this;
-    parts?.holds.want(this.findWanted(parts), changed, this.lease, this.stopping.signal.aborted);
+    const { parts, host } = this;
+    const hasSuccessor = [...host.view.processes.values()].some(
+      (one) => one.id !== parts?.id && !one.isClosing && one.mode === host.mode,
+    );
+    parts?.holds.want(this.findWanted(parts, hasSuccessor), changed, this.lease, {
+      isClosing: this.isStopping,
+      hasSuccessor,
+    });
     this.replan();
   }
 
-  private findWanted({ id, holds }: Parts): Set<string> {
+  private findWanted({ id, holds }: Parts, hasSuccessor: boolean): Set<string> {
     const { view, mode } = this.host;
     if (this.lease === null) return new Set();
     // Without a plan, as after an operator has deleted it, nothing moves until there is the next one.
@@ -231,9 +245,6 @@ export class ShardHolder {
           : new Set<string>();
     if (!this.stopping.signal.aborted) return planned;
     // A shard is served until its successor is named.
-    const hasSuccessor = [...view.processes.values()].some(
-      (one) => one.id !== id && !one.isClosing && one.mode === mode,
-    );
     return new Set(
       hasSuccessor && !this.isLeaving ? [...planned].filter((shard) => holds.held.has(shard)) : [],
     );

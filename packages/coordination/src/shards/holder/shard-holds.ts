@@ -7,8 +7,8 @@
 
 import { ClientError } from "@quorate/etcd-client/error";
 import type { Lease } from "@quorate/etcd-client/lease";
-import { type Operation, op } from "@quorate/etcd-client/operation";
-import { beginTxn, compare } from "@quorate/etcd-client/txn";
+import { op } from "@quorate/etcd-client/operation";
+import { compare } from "@quorate/etcd-client/txn";
 import {
   type Destination,
   type Exchange,
@@ -19,18 +19,18 @@ import {
   refuse,
 } from "../exchange.ts";
 import { type HoldRecord, type ProcessRecord, shardId, shardKeys } from "../shard-layout.ts";
+import { DrainBatches, type DrainState } from "./drain-batches.ts";
 import { HeldShard, type ShardEvents } from "./held-shard.ts";
 import type { Host } from "./host.ts";
 import { Invocation } from "./invocation.ts";
 import type { Write } from "./planner.ts";
 
-/** etcd allows 128 operations, nested ones included. */
-const shardsPerWrite = 60;
-const writesMax = 8;
-const drainsMax = 16;
-const closingBatchesMax = 10;
-const closingBatchMs = 100;
+/** etcd allows 128 conditions, and as many operations. */
+const shardsPerWrite = 120;
+const writesMax = 4;
 const blockedMax = 5;
+
+type Leaving = Omit<DrainState, "isReleasing">;
 
 /** Takes, serves, drains and releases one process's shards. Its owner commits the writes. */
 export class ShardHolds implements Destination {
@@ -42,10 +42,8 @@ export class ShardHolds implements Destination {
   private readonly onChange: () => void;
   private lease: Lease | null = null;
   private wanted: ReadonlySet<string> = new Set();
-  private isClosing = false;
-  /** How many shards a close drains at once, and the timer of its next batch. */
-  private batchSize = shardsPerWrite;
-  private cancelBatch: (() => void) | null = null;
+  private leaving: Leaving = { isClosing: false, hasSuccessor: false };
+  private readonly drains: DrainBatches;
   private serial = 0;
   private tokenFloor = 0;
   /** The serial number of the first claim of each shard that may have succeeded. */
@@ -55,8 +53,6 @@ export class ShardHolds implements Destination {
   private readonly toClaim = new Set<string>();
   /** With their tokens. */
   private readonly toRelease = new Map<string, number>();
-  private readonly toDrain = new Set<HeldShard>();
-  private readonly draining = new Set<HeldShard>();
   private readonly blocked = new Set<HeldShard>();
   private readonly givenUp = new Set<HeldShard>();
 
@@ -65,6 +61,7 @@ export class ShardHolds implements Destination {
     this.host = host;
     this.process = process;
     this.onChange = onChange;
+    this.drains = new DrainBatches(host, () => this.review([]));
   }
 
   /** Whether some shard's work is still awaited. */
@@ -76,19 +73,14 @@ export class ShardHolds implements Destination {
     return [...this.blocked].slice(0, blockedMax).flatMap(({ blocked }) => blocked.slice(0, 1));
   }
 
-  /** Sets the shards that this process should hold under its lease, and reviews the `changed` ones too. A closing process drains all others within a second. */
-  want(
-    wanted: ReadonlySet<string>,
-    changed: readonly string[],
-    lease: Lease | null,
-    isClosing: boolean,
-  ): void {
+  /** Sets the shards that this process should hold under its lease, and reviews the `changed` ones too. All others drain. */
+  want(wanted: ReadonlySet<string>, changed: readonly string[], lease: Lease | null, leaving: Leaving): void {
     const before = [...this.wanted, ...this.toRelease.keys()];
     if (lease !== this.lease) {
       this.claimed.clear();
       for (const hold of this.host.view.holds.values()) if (hold.lease === 0n) before.push(hold.shard);
     }
-    [this.wanted, this.lease, this.isClosing] = [wanted, lease, isClosing];
+    [this.wanted, this.lease, this.leaving] = [wanted, lease, leaving];
     this.review(new Set([...before, ...changed, ...wanted, ...this.held.keys()]));
   }
 
@@ -98,9 +90,7 @@ export class ShardHolds implements Destination {
     for (const shard of shards) losses += Number(this.reviewOne(shard));
     if (losses > 0) this.host.report(this.lostError("its key was deleted"));
     for (const call of [...this.early]) this.deliver(call);
-    this.beginDrains(
-      this.toRelease.size === 0 || this.toDrain.size === 0 || (this.isClosing && this.cancelBatch === null),
-    );
+    this.drains.advance({ ...this.leaving, isReleasing: this.toRelease.size > 0 });
     this.onChange();
   }
 
@@ -112,37 +102,33 @@ export class ShardHolds implements Destination {
         shard.lose(this.lostError("another cluster may have issued higher fencing tokens"));
   }
 
-  /** The transactions that are due. They release shards, and claim others for as long as the plan is unchanged. */
+  /** The transactions that are due. They release shards, and claim others for as long as the plan is unchanged. One that fails does so as a whole, and the view then shows why. */
   writes(lease: Lease): Write[] {
     const { coordinator, view, mode } = this.host;
     const held = view.prefix + shardKeys.held;
-    const txn = () => beginTxn(coordinator.caller);
-    const releases = firstOf(this.toRelease).map(([shard, token]) =>
-      txn()
-        .if(compare.createRevision(held + shard).equals(token))
-        .do(op.delete(held + shard))
-        .nested(),
-    );
+    const releases = batchesOf(this.drains.isGathering ? [] : this.toRelease).map((batch) => ({
+      guards: batch.map(([shard, token]) => compare.createRevision(held + shard).equals(token)),
+      operations: batch.map(([shard]) => op.delete(held + shard)),
+    }));
+    if (this.toClaim.size === 0) return releases;
     const record: HoldRecord = {
       process: this.process,
       serial: ++this.serial,
       sinceMs: coordinator.wallMs(),
     };
-    const claims = firstOf(this.toClaim).map((shard) => {
-      if (!this.claimed.has(shard)) this.claimed.set(shard, record.serial);
-      return txn()
-        .if(compare.missing(held + shard))
-        .do(op.put(held + shard, JSON.stringify(record), { lease }))
-        .nested();
-    });
+    const text = JSON.stringify(record);
     const guards = [
       compare.modRevision(view.prefix + shardKeys.plan).equals(view.storedPlan.revision),
       compare.createRevision({ prefix: held + shardId(mode === "key" ? "hash" : "key", "") }).equals(0),
     ];
-    return [
-      ...batchesOf(releases).map((operations) => ({ guards: [], operations })),
-      ...batchesOf(claims).map((operations) => ({ guards, operations })),
-    ];
+    const claims = batchesOf(this.toClaim).map((batch) => {
+      for (const shard of batch) if (!this.claimed.has(shard)) this.claimed.set(shard, record.serial);
+      return {
+        guards: [...guards, ...batch.map((shard) => compare.missing(held + shard))],
+        operations: batch.map((shard) => op.put(held + shard, text, { lease })),
+      };
+    });
+    return [...releases, ...claims];
   }
 
   request(request: Request, onReply: (reply: Reply) => void): Exchange {
@@ -156,29 +142,6 @@ export class ShardHolds implements Destination {
     if (shard) shard.accept(call);
     else call.waitIn(this.early);
     return call;
-  }
-
-  /**
-   * A key pauses from its drain until its successor has claimed it, so the next shards drain only when the last are released. A close must not
-   * wait for slow work or the store, so it goes on after a short time too.
-   */
-  private beginDrains(isDue: boolean): void {
-    if (!isDue || (this.cancelBatch !== null && this.draining.size > 0 && this.toDrain.size > 0)) return;
-    this.cancelBatch?.();
-    this.cancelBatch = null;
-    this.batchSize = Math.max(this.batchSize, Math.ceil(this.toDrain.size / closingBatchesMax));
-    let room = this.isClosing ? this.batchSize : drainsMax - this.draining.size;
-    for (const shard of this.toDrain) {
-      if (room-- <= 0) break;
-      this.toDrain.delete(shard);
-      this.draining.add(shard);
-      shard.drain();
-    }
-    if (!this.isClosing || this.toDrain.size === 0) return;
-    this.cancelBatch = this.host.coordinator.clock.setTimer(() => {
-      this.cancelBatch = null;
-      this.beginDrains(true);
-    }, closingBatchMs);
   }
 
   /** Null if this process does not have that hold, and undefined if it may be about to learn of it. */
@@ -220,8 +183,8 @@ export class ShardHolds implements Destination {
     else this.toRelease.delete(shard);
     if (held === undefined && stored === undefined && isWanted) this.toClaim.add(shard);
     else this.toClaim.delete(shard);
-    if (held?.isServing === true && !isWanted) this.toDrain.add(held);
-    else if (held !== undefined) this.toDrain.delete(held);
+    if (held?.isServing === true && !isWanted) this.drains.waiting.add(held);
+    else if (held !== undefined) this.drains.waiting.delete(held);
     return isLost;
   }
 
@@ -235,7 +198,7 @@ export class ShardHolds implements Destination {
         );
       }
       this.blocked.add(shard);
-      this.draining.delete(shard);
+      this.drains.forget(shard);
       this.review([]);
     },
     onGivenUp: (shard) => {
@@ -247,7 +210,8 @@ export class ShardHolds implements Destination {
         this.outlived.add(shard);
         void shard.workEnded.then(() => this.outlived.delete(shard));
       }
-      for (const set of [this.toDrain, this.draining, this.blocked, this.givenUp]) set.delete(shard);
+      for (const set of [this.blocked, this.givenUp]) set.delete(shard);
+      this.drains.forget(shard);
       this.held.delete(shard.id);
       this.review([shard.id]);
     },
@@ -260,14 +224,11 @@ export class ShardHolds implements Destination {
   }
 }
 
-function firstOf<Item>(items: Iterable<Item>): Item[] {
+/** The items that the next transactions have room for. */
+function batchesOf<Item>(items: Iterable<Item>): Item[][] {
   const first: Item[] = [];
   for (const item of items) if (first.push(item) === shardsPerWrite * writesMax) break;
-  return first;
-}
-
-function batchesOf(operations: readonly Operation<unknown>[]): Operation<unknown>[][] {
-  return Array.from({ length: Math.ceil(operations.length / shardsPerWrite) }, (_, at) =>
-    operations.slice(at * shardsPerWrite, (at + 1) * shardsPerWrite),
+  return Array.from({ length: Math.ceil(first.length / shardsPerWrite) }, (_, at) =>
+    first.slice(at * shardsPerWrite, (at + 1) * shardsPerWrite),
   );
 }
