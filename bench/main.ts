@@ -56,7 +56,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     scrub: ["the CPU time of the background scan for damage", ""],
     "shard-links": [
       "how late heartbeats are while calls of shards saturate the links",
-      "[--seconds N] [--bytes N]",
+      "[--seconds N] [--bytes N] [--calls none,remote,local]",
     ],
     shards: [
       "cluster.shards in deploys, kills and calls, beside an HTTP forward under Redis locks",

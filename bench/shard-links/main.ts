@@ -14,10 +14,15 @@ import { formatNumber, startTable } from "../table.ts";
 import type { Calls, Load } from "./replica.ts";
 
 const { values } = parseArgs({
-  options: { seconds: { type: "string", default: "60" }, bytes: { type: "string", default: "262144" } },
+  options: {
+    seconds: { type: "string", default: "60" },
+    bytes: { type: "string", default: "262144" },
+    calls: { type: "string", default: "none,remote,local" },
+  },
 });
 const seconds = readNumber("--seconds", values.seconds, 2);
 const bytes = readNumber("--bytes", values.bytes, 0);
+const loads = (["none", "remote", "local"] as const).filter((load) => values.calls.split(",").includes(load));
 /** The default. */
 const heartbeatMs = 50;
 const ports = await freePorts(3);
@@ -28,17 +33,20 @@ const run = (load: Load, length: number) =>
   Promise.all(replicas.map((one) => one.call("run", load, length, bytes)));
 
 async function measure(load: Load, length: number): Promise<string[]> {
+  const startMs = performance.now();
   const reports = await run(load, length);
+  // The calls in flight end after `length`.
+  const elapsedSeconds = (performance.now() - startMs) / 1000;
   const sum = (field: "succeeded" | "failed" | "lostHolds" | "voteRequests" | "cpuUs"): number =>
     reports.reduce((total, report) => total + report[field], 0);
-  // A heartbeat that confirms a read is early.
+  // The heartbeat after a late one is early.
   const late = percentilesOf(
     reports.flatMap(({ gapsMs }) => gapsMs.map((ms) => Math.max(0, ms - heartbeatMs))),
   );
   const busy = (rank: "p99" | "max"): number => Math.max(...reports.map(({ busyMs }) => busyMs[rank]));
   return [
     `${load}, ${length} s`,
-    formatNumber(sum("succeeded") / length),
+    formatNumber(sum("succeeded") / elapsedSeconds),
     load === "none" ? "" : formatNumber(sum("cpuUs") / sum("succeeded")),
     String(late.samples),
     [late.p50, late.p99, late.max].map(formatNumber).join(" / "),
@@ -64,10 +72,8 @@ try {
     "busy ms: p99 / max": 18,
     "vote requests / lost holds / failed calls": 41,
   });
-  const control = Math.ceil(seconds / 2);
-  printRow(await measure("none", control));
-  printRow(await measure("remote", seconds));
-  printRow(await measure("local", control));
+  for (const load of loads)
+    printRow(await measure(load, load === "remote" ? seconds : Math.ceil(seconds / 2)));
 } finally {
   await Promise.all(replicas.map((one) => one.kill()));
   rmSync(folder, { recursive: true, force: true });

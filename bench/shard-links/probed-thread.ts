@@ -9,7 +9,7 @@ import { DurationSample, type Percentiles } from "../percentiles.ts";
 
 /** What has happened since the last report. */
 export type ThreadReport = {
-  /** The times between the leader's heartbeats, as they arrived. */
+  /** The times between the leader's periodic heartbeats, as they arrived. */
   readonly gapsMs: readonly number[];
   /** The thread's CPU time between two runs of a timer of 2 ms. */
   readonly busyMs: Percentiles;
@@ -19,6 +19,7 @@ export type ThreadReport = {
 
 let [gapsMs, busyMs, voteRequests] = [[] as number[], new DurationSample(), 0];
 let heardAtMs: number | null = null;
+let lastRound = 0;
 
 // oxlint-disable-next-line typescript/unbound-method -- it is called with its object
 const { start } = TcpTransport.prototype;
@@ -27,7 +28,10 @@ TcpTransport.prototype.start = function (handlers) {
     ...handlers,
     onMessage(message) {
       if (message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote) voteRequests++;
-      if (message.type === MessageType.MsgHeartbeat) {
+      // A heartbeat that begins a round confirms a read. Counting it would hide the lateness of the next one.
+      if (message.type === MessageType.MsgHeartbeat && message.context > lastRound)
+        lastRound = message.context;
+      else if (message.type === MessageType.MsgHeartbeat) {
         const nowMs = performance.now();
         if (heardAtMs !== null) gapsMs.push(nowMs - heardAtMs);
         heardAtMs = nowMs;
