@@ -77,7 +77,7 @@ async function assertCarries([near, far]: [End, End], bytes = 100): Promise<void
   const sent = randomBytes(bytes);
   for (const end of [near, far]) {
     end.chunks.length = end.bytes = 0;
-    end.pipe.write(sent);
+    end.pipe.write(new Uint8Array(sent));
   }
   await until(() => [near, far].every((end) => end.isClosed || end.bytes >= bytes));
   for (const end of [near, far]) assert.ok(sent.equals(Buffer.concat(end.chunks)), `${end.bytes} bytes`);

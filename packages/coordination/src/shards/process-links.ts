@@ -5,7 +5,7 @@
 
 /** One end of a reliable, ordered stream of bytes. Its methods never throw, and do nothing after the close. */
 export type Pipe = {
-  /** Takes the bytes over. They may arrive split or joined. */
+  /** Takes the bytes over, and may detach their buffer. They may arrive split or joined. */
   write(bytes: Uint8Array): void;
   /** Closes both directions. What was written is still delivered, if possible. This end's listener is not called again. */
   close(): void;

@@ -1,13 +1,15 @@
 /**
- * A pipe's socket in the member's thread. It passes a limited number of bytes in each iteration of the event loop, so that heartbeats
- * stay on time, and it buffers a limited number in each direction.
+ * A pipe's socket in the member's thread. It passes a limited number of bytes in each of its turns, so that heartbeats stay on
+ * time, and it buffers a limited number in each direction.
  */
 
 import type { Socket } from "node:net";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { pipeWindowBytes } from "../protocol/messages.ts";
+import { TurnPacer, turnBytes } from "./turn-pacer.ts";
 
 export type PacedListener = {
-  /** Reading pauses when a window of bytes has not been `consumed`. */
+  /** Takes over what one iteration has read. Reading pauses when a window of bytes has not been `consumed`. */
   onData(bytes: Uint8Array): void;
   /** Bytes have left the queue. */
   onSent?(count: number): void;
@@ -15,22 +17,16 @@ export type PacedListener = {
   onClose(): void;
 };
 
-const iterationBytesMax = 64 * 1024;
 /** Four times what the calls' protocol keeps in flight. A writer that exceeds it loses its pipe. */
 const queuedBytesMax = 8 * 1024 * 1024;
 /** How long a closed pipe waits for the other end to read the rest. */
 const closeWaitMs = 30_000;
-/** All pipes of a thread together get one turn in this time, which is 32 MiB a second. A thread that is always busy waits long for a core. */
-const turnMs = 2;
-let nextTurnAtMs = 0;
+const freedBytesMin = 8 * 1024;
+const pacer = new TurnPacer(systemClock);
 
-/** Calls back when a pipe that has used up its bytes may go on. */
-function atNextTurn(callback: () => void): void {
-  const nowMs = performance.now();
-  const delayMs = nextTurnAtMs - nowMs;
-  nextTurnAtMs = Math.max(nextTurnAtMs, nowMs) + turnMs;
-  if (delayMs < 1) setImmediate(callback);
-  else setTimeout(callback, delayMs);
+/** Frees all the memory behind a view. Left to the garbage collector, it would cause a full collection of the member's heap every few seconds. */
+function free({ buffer }: Uint8Array): void {
+  if (buffer.byteLength >= freedBytesMin) (buffer as ArrayBuffer).transfer(0);
 }
 
 export class PacedSocket {
@@ -42,6 +38,8 @@ export class PacedSocket {
   private socket: Socket | null = null;
   private queue: Uint8Array[] = [];
   private queuedBytes = 0;
+  /** What this iteration has read. TLS yields 16 KiB at a time, and each piece would wake the application's thread. */
+  private received: Uint8Array[] = [];
   private unconsumedBytes = 0;
   /** What has passed since this direction last waited for its turn. */
   private writtenBytes = 0;
@@ -58,6 +56,7 @@ export class PacedSocket {
     void opening.then((socket) => this.attach(socket));
   }
 
+  /** Takes over the bytes and all the memory behind them. */
   write(bytes: Uint8Array): void {
     if (this.listener === null) return;
     this.queue.push(bytes);
@@ -90,6 +89,7 @@ export class PacedSocket {
   }
 
   private destroy(): void {
+    this.deliver();
     const { listener } = this;
     this.hasEnded = true;
     this.listener = null;
@@ -103,17 +103,18 @@ export class PacedSocket {
   private flush(): void {
     const { socket, queue } = this;
     if (socket === null || !socket.writable) return;
-    while (this.writtenBytes < iterationBytesMax && !socket.writableNeedDrain) {
+    while (this.writtenBytes < turnBytes && !socket.writableNeedDrain) {
       const bytes = queue.shift();
       if (bytes === undefined) break;
-      const count = Math.min(bytes.length, iterationBytesMax - this.writtenBytes);
+      const count = Math.min(bytes.length, turnBytes - this.writtenBytes);
       if (count < bytes.length) queue.unshift(bytes.subarray(count));
-      socket.write(bytes.subarray(0, count));
+      const onWritten = (error?: Error | null): void => void (error ?? free(bytes));
+      socket.write(bytes.subarray(0, count), count === bytes.length ? onWritten : undefined);
       this.queuedBytes -= count;
       this.writtenBytes += count;
       this.listener?.onSent?.(count);
-      if (this.writtenBytes < iterationBytesMax) continue;
-      atNextTurn(() => {
+      if (this.writtenBytes < turnBytes) continue;
+      pacer.atNextTurn(() => {
         this.writtenBytes = 0;
         this.flush();
       });
@@ -124,18 +125,33 @@ export class PacedSocket {
   private read(bytes: Buffer): void {
     this.unconsumedBytes += bytes.length;
     this.readBytes += bytes.length;
-    if (this.readBytes >= iterationBytesMax && this.readBytes - bytes.length < iterationBytesMax)
-      atNextTurn(() => {
+    if (this.readBytes >= turnBytes && this.readBytes - bytes.length < turnBytes)
+      pacer.atNextTurn(() => {
         this.readBytes = 0;
         this.regulate();
       });
     this.regulate();
+    if (this.received.push(bytes) === 1) setImmediate(() => this.deliver());
+  }
+
+  private deliver(): void {
+    const pieces = this.received;
+    if (pieces.length === 0) return;
+    this.received = [];
+    // `Buffer.concat` may return a view of Node's pool, which cannot move to another thread.
+    const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+    let at = 0;
+    for (const piece of pieces) {
+      bytes.set(piece, at);
+      at += piece.length;
+      if (piece.length === piece.buffer.byteLength) free(piece);
+    }
     this.listener?.onData(bytes);
   }
 
   private regulate(): void {
     const isFull = this.listener !== null && this.unconsumedBytes >= pipeWindowBytes;
-    if (isFull || this.readBytes >= iterationBytesMax) this.socket?.pause();
+    if (isFull || this.readBytes >= turnBytes) this.socket?.pause();
     else if (this.socket?.readableFlowing !== true) this.socket?.resume();
   }
 }

@@ -62,7 +62,8 @@ export class ThreadPipes implements ProcessLinks {
     return {
       write: (bytes) => {
         // A view would be posted with all the memory behind it.
-        if (this.pipes.has(id)) this.send({ kind: "pipe", step: "data", id, frame: new Uint8Array(bytes) });
+        const frame = bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+        if (this.pipes.has(id)) this.send({ kind: "pipe", step: "data", id, frame });
       },
       close: () => {
         if (this.pipes.delete(id)) this.send({ kind: "pipe", step: "close", id });

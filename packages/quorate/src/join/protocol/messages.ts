@@ -134,6 +134,8 @@ export const acknowledgedBytesMin = 16 * 1024;
 
 /** A frame of this size moves to the other thread instead of being copied. */
 const movedBytesMin = 1024 * 1024;
+/** The same for a pipe. What stays behind is garbage, and every 10 to 16 MiB of it cost the application a full collection on several cores. */
+const movedPipeBytesMin = 16 * 1024;
 
 /** Sends the messages of one task as one array, because each transfer between threads wakes the other one. It takes over their frames. */
 export class Outbox<Message extends ToThread | FromThread> {
@@ -147,7 +149,8 @@ export class Outbox<Message extends ToThread | FromThread> {
 
   send(message: Message): void {
     const frame = "frame" in message ? message.frame : null;
-    if (frame !== null && frame.length >= movedBytesMin) this.moved.push(frame.buffer as ArrayBuffer);
+    const bytesMin = message.kind === "pipe" ? movedPipeBytesMin : movedBytesMin;
+    if (frame !== null && frame.length >= bytesMin) this.moved.push(frame.buffer as ArrayBuffer);
     if (this.messages.push(message) === 1) systemClock.afterTask(() => this.flush());
   }
 
