@@ -29,7 +29,7 @@ export {
   OutcomeComparison,
   type Topic,
 } from "./outcome-comparison.ts";
-
+export { readText } from "./short-text.ts";
 export { contextWithoutTasks } from "./tasks/command-context.ts";
 export { DueQueue } from "./tasks/due-queue.ts";
 export { claimMs, idOf, kindOf, type Task, type TaskKind } from "./tasks/task.ts";
@@ -37,4 +37,4 @@ export { type Claim, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 export { TaskTable } from "./tasks/task-table.ts";
 
 export { runQuery } from "./transaction.ts";
-export { copyValue, Encoder, readValue, writeValue } from "./value-codec.ts";
+export { copyValue, Encoder, isPrimitive, readValue, writePrimitive, writeValue } from "./value-codec.ts";

@@ -76,7 +76,10 @@ export function writeValue(writer: ByteWriter, name: string, value: unknown): By
 
 /** Reads what {@link writeValue} wrote. The result shares no memory with the input. @throws FormatError */
 export function readValue(reader: ByteReader): unknown {
-  return new Decoder(reader).readAll(1)[0];
+  const decoder = new Decoder(reader);
+  const value = decoder.read();
+  decoder.readContents();
+  return value;
 }
 
 /**

@@ -3,9 +3,9 @@
  */
 
 import { ClientError, type ClientErrorCode, type Outcome } from "@quorate/etcd-client/error";
-import { ByteWriter } from "@quorate/foundation/bytes";
+import { ByteWriter, Slab } from "@quorate/foundation/bytes";
 import { ByteReader } from "@quorate/foundation/record-reader";
-import { Encoder, type LoggedError, readValue } from "@quorate/machine";
+import { Encoder, isPrimitive, type LoggedError, readValue, writePrimitive } from "@quorate/machine";
 import { messageOf } from "../errors.ts";
 
 /** `token` is that of the hold under which the method is to run. */
@@ -83,19 +83,21 @@ export function refuse(reply: Reply, onReply: (reply: Reply) => void): Exchange 
 
 /** Growing a new buffer for each value would cost more than its encoding. */
 let spareWriter: ByteWriter | null = null;
+/** Small, because a call that waits for long keeps a whole slab alive. */
+const slab = new Slab(8 * 1024);
 
 /** Encodes an input, a result or an item. Throws ClientError `invalid`, `too-large`. */
 export function encodeValue(name: string, value: unknown): Uint8Array {
   // A getter of the value may make a call of its own.
   const writer = spareWriter ?? new ByteWriter({ capacityBytes: 4_096 });
   spareWriter = null;
-  let fits: boolean;
   try {
-    fits = new Encoder(writer, [[name, value]]).writeAll(valueBytesMax);
+    if (isPrimitive(value)) writePrimitive(writer, value);
+    else new Encoder(writer, [[name, value]]).writeAll(valueBytesMax);
   } catch (cause) {
     throw new ClientError("invalid", messageOf(cause).replace("replicated", "sent"), { cause });
   }
-  const bytes = fits ? writer.copy() : null;
+  const bytes = writer.length <= valueBytesMax ? writer.copyTo(slab.cut(writer.length)) : null;
   spareWriter = writer.reset();
   if (bytes !== null) return bytes;
   throw new ClientError("too-large", `${name} exceeds 1 MiB`, {

@@ -58,12 +58,16 @@ export function shardId(mode: ShardMode, name: string): string {
   return `${mode}/${name}`;
 }
 
+/** A map finds a string that it has seen faster than a new one. */
+const hashedIds = Array.from<string | undefined>({ length: hashedShards });
+
 /** The ID of a key's shard. The hash is FNV-1a of the UTF-16 code units, with its halves folded. It must never change. */
 export function shardOf(mode: ShardMode, key: string): string {
   if (mode === "key") return shardId(mode, key);
   let hash = 0x811c9dc5;
   for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
-  return shardId(mode, String(((hash ^ (hash >>> 16)) >>> 0) % hashedShards));
+  const number = ((hash ^ (hash >>> 16)) >>> 0) % hashedShards;
+  return (hashedIds[number] ??= shardId(mode, String(number)));
 }
 
 /** Null if another program has written the key. */

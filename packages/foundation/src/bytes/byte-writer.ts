@@ -12,6 +12,8 @@ export const lentBytesMin: number = 1 << 16;
 const capacityKept = 1 << 20;
 /** What units that are handed over share: an array of its own for each would cost more than writing it. */
 const capacityShared = 1 << 16;
+/** Up to this length, a loop encodes a text faster than `TextEncoder`. */
+const asciiLengthMax = 256;
 /** Where a floating-point number becomes bytes: a view of each buffer would cost more. */
 const float = new DataView(new ArrayBuffer(8));
 const floatBytes = new Uint8Array(float.buffer);
@@ -169,7 +171,7 @@ export class ByteWriter {
 
   /** A text as UTF-8 behind its length. */
   text(text: string): this {
-    return this.block(encodeText(text));
+    return this.writeAscii(text) ? this : this.block(encodeText(text));
   }
 
   /** What was written, as a copy of its own. */
@@ -227,6 +229,19 @@ export class ByteWriter {
   /** Hands over the unit without copying it. Nothing is written over it, but others share its buffer. */
   handOver(): Uint8Array<ArrayBuffer> {
     return this.bytes.subarray(this.unitStart, this.length);
+  }
+
+  /** Writes a short ASCII text in place, because an array for its bytes would cost more than the loop. Returns false for any other. */
+  private writeAscii(text: string): boolean {
+    const { length } = text;
+    if (length > asciiLengthMax) return false;
+    const start = this.length;
+    this.varint(length).reserve(length);
+    const { bytes, length: at } = this;
+    let allBits = 0;
+    for (let offset = 0; offset < length; offset++) allBits |= bytes[at + offset] = text.charCodeAt(offset);
+    this.length = allBits < 0x80 ? at + length : start;
+    return allBits < 0x80;
   }
 
   private grow(needed: number): void {

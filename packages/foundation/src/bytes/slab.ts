@@ -6,19 +6,24 @@
 
 import { heapBytesMax } from "./byte-string.ts";
 
-const slabBytes = 64 * 1024;
 const cutBytesMax = 4 * 1024;
 
 /** A place to cut from. */
 export class Slab {
   private bytes = new ArrayBuffer(0);
   private used = 0;
+  private readonly slabBytes: number;
+
+  /** `slabBytes` must be at least 4 KiB. */
+  constructor(slabBytes: number = 64 * 1024) {
+    this.slabBytes = slabBytes;
+  }
 
   /** Allocates zeroed bytes that no other allocation overlaps. */
   cut(length: number): Uint8Array {
     if (length <= heapBytesMax || length > cutBytesMax) return new Uint8Array(length);
     if (this.used + length > this.bytes.byteLength) {
-      this.bytes = new ArrayBuffer(slabBytes);
+      this.bytes = new ArrayBuffer(this.slabBytes);
       this.used = 0;
     }
     const cut = new Uint8Array(this.bytes, this.used, length);

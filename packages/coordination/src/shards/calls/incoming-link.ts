@@ -4,6 +4,7 @@
 
 import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
 import type { ByteReader } from "@quorate/foundation/record-reader";
+import { readText } from "@quorate/machine";
 import type { Coordinator } from "../../coordinator.ts";
 import { type Destination, type Exchange, encodeValue, failed, type Reply } from "../exchange.ts";
 import type { Pipe } from "../process-links.ts";
@@ -64,10 +65,10 @@ export class IncomingLink {
     if ((kind !== FrameKind.call && kind !== FrameKind.stream) || this.hasSaidBye) return;
     const request = {
       token: fields.varint(),
-      process: fields.exactText(),
-      shard: fields.exactText(),
-      key: fields.exactText(),
-      method: fields.exactText(),
+      process: readText(fields),
+      shard: readText(fields),
+      key: readText(fields),
+      method: readText(fields),
       isNested: fields.flag(),
       input: fields.rest(),
       isStream: kind === FrameKind.stream,

@@ -57,7 +57,7 @@ export async function* readStream(
           else if (arrival.kind === "item" && signal?.aborted !== true) {
             charge(-costOf(arrival.value));
             if ((readBytes += costOf(arrival.value)) >= windowBytes / 4) {
-              stream.widen(readBytes);
+              stream.exchange?.widen(readBytes);
               readBytes = 0;
             }
             yield decodeValue(arrival.value);

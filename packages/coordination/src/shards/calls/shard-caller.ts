@@ -6,14 +6,15 @@ import { onAbort } from "@quorate/etcd-client/abort";
 import { withinText } from "@quorate/etcd-client/call-failure";
 import { canceledError } from "@quorate/etcd-client/endpoint";
 import { asUnknown, ClientError, closedError } from "@quorate/etcd-client/error";
-import { setWaitDeadline } from "@quorate/etcd-client/fake-timers";
 import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
-import { isError, setDeadline } from "@quorate/foundation";
+import { isError } from "@quorate/foundation";
 import { reviveError } from "@quorate/machine";
 import type { Coordinator } from "../../coordinator.ts";
 import { busyError, explain } from "../../errors.ts";
 import { callOverheadBytes, type Failure, type Reply, type Request, waitingMax } from "../exchange.ts";
+import { LinkedList } from "../linked-list.ts";
 import type { ShardView } from "../shard-view.ts";
+import { CallTimeouts } from "./call-timeouts.ts";
 import { Lane, type LaneDeps, type Route, type Traveller } from "./lane.ts";
 import type { Switchboard } from "./switchboard.ts";
 
@@ -35,8 +36,8 @@ export type Outgoing = Pick<Request, "key" | "method" | "input" | "isStream"> & 
 /** Gets a request's replies, or the error that ends it. `failed` is such an error. */
 export type Receiver = (reply: Exclude<Reply, { kind: "failed" }> | ClientError) => void;
 
-/** A request that has been made. `end` does nothing once it has ended. */
-export type Started = { end(error: ClientError): void; widen(bytes: number): void };
+/** A request that has been made. */
+export type Started = Readonly<Pick<Traveller, "end" | "exchange">>;
 
 const timeoutMsDefault = 15_000;
 
@@ -48,20 +49,32 @@ export class ShardCaller implements LaneDeps {
   private readonly view: ShardView;
   private readonly board: Switchboard;
   private readonly lanes = new ShortLivedMap<string, Lane>();
-  private readonly started = new ShortLivedMap<Traveller, Started>();
+  /** They have left their lanes. */
+  private readonly begunStreams = new LinkedList<Traveller>();
+  private readonly timeouts: CallTimeouts;
+  /** How many requests have not ended, and how many were made. */
+  private running = 0;
   private count = 0;
 
   constructor(coordinator: Coordinator, view: ShardView, board: Switchboard) {
     this.coordinator = coordinator;
     this.view = view;
     this.board = board;
+    this.timeouts = new CallTimeouts(coordinator.clock);
     view.listeners.add(() => this.advance());
-    onAbort(view.mirror.signal, () => this.endAll(this.started.keys(), closedError()));
+    onAbort(view.mirror.signal, () => {
+      this.endAll(this.travellers, closedError());
+      this.timeouts.close();
+    });
+  }
+
+  private get travellers(): Traveller[] {
+    return [...this.begunStreams.items(), ...this.lanes.values().flatMap(({ travellers }) => travellers)];
   }
 
   /** Throws ClientError `busy`, `canceled`, `closed`, `unimplemented`. */
   start(request: Outgoing, receive: Receiver): Started {
-    const { coordinator, view, lanes } = this;
+    const { coordinator, view, lanes, timeouts } = this;
     const { key, method, input, isStream, options } = request;
     const { signal, timeoutMs = timeoutMsDefault, localOnly = false } = options;
     if (view.mirror.signal.aborted) throw closedError();
@@ -80,23 +93,29 @@ export class ShardCaller implements LaneDeps {
       throw busyError(`${waitingMax} calls are waiting for ${this.describe(key)}`);
     const bytes = callOverheadBytes + input.length;
     coordinator.budget.take(bytes, "another call");
+    let isOver = false;
     const finish = (reply: Parameters<Receiver>[0]): void => {
-      if (!this.started.delete(traveller)) return;
+      if (isOver) return;
+      isOver = true;
+      this.running--;
       coordinator.budget.add(-bytes);
-      cancelTimer?.();
-      forget();
-      lane.remove(traveller);
+      timeouts.cancel(timeout);
+      forget?.();
+      if (!this.begunStreams.delete(traveller)) lane.remove(traveller);
       if (!isStream) this.counts[reply instanceof ClientError ? reply.outcome : "succeeded"]++;
       receive(reply);
-      if (this.started.size === 0) view.mirror.notify();
+      if (this.running === 0) view.mirror.notify();
     };
     const end = (error: ClientError): void => {
       const { exchange } = traveller;
-      const mayHaveBegun = this.started.has(traveller) && exchange !== null && !exchange.withdraw();
+      const mayHaveBegun = !isOver && exchange !== null && !exchange.withdraw();
       finish(mayHaveBegun ? asUnknown(error) : error);
       if (mayHaveBegun) exchange.cancel();
     };
     const traveller: Traveller = {
+      list: null,
+      previous: null,
+      next: null,
       number: ++this.count,
       method,
       input,
@@ -107,24 +126,26 @@ export class ShardCaller implements LaneDeps {
         if (reply.kind === "item") return receive(reply);
         if (reply.kind !== "started")
           return finish(reply.kind === "failed" ? this.errorOf(key, reply.failure) : reply);
-        cancelTimer?.();
+        timeouts.cancel(timeout);
         lane.remove(traveller);
+        if (!isOver) this.begunStreams.add(traveller);
         receive(reply);
       },
       accepts: ({ isLocal }) => {
         if (localOnly && !isLocal) end(this.elsewhereError(key));
         return isLocal || !localOnly;
       },
+      end,
     };
     const expire = (): void => end(this.timeoutError(request, timeoutMs, traveller.exchange !== null));
-    const setTimer = options.timeoutMs === undefined ? setDeadline : setWaitDeadline;
-    const cancelTimer = Number.isFinite(timeoutMs) ? setTimer(coordinator.clock, expire, timeoutMs) : null;
-    const forget = onAbort(signal, () => end(canceledError(signal ?? null, null)));
-    const started = { end, widen: (more: number) => traveller.exchange?.widen(more) };
-    this.started.set(traveller, started);
+    const timeout = Number.isFinite(timeoutMs)
+      ? timeouts.set(expire, timeoutMs, options.timeoutMs !== undefined)
+      : null;
+    const forget = signal && onAbort(signal, () => end(canceledError(signal, null)));
+    this.running++;
     lanes.set(key, lane);
     lane.add(traveller);
-    return started;
+    return traveller;
   }
 
   /** Sends what can be sent, and ends what cannot. */
@@ -135,14 +156,11 @@ export class ShardCaller implements LaneDeps {
   /** Ends the streams, and resolves when the calls have ended, or after `requestTimeoutMs`. */
   async drain(): Promise<void> {
     this.endAll(
-      this.started.keys().filter(({ isStream }) => isStream),
+      this.travellers.filter(({ isStream }) => isStream),
       closedError(),
     );
     this.advance();
-    await this.view.mirror.until(
-      () => this.started.size === 0,
-      this.coordinator.caller.settings.requestTimeoutMs,
-    );
+    await this.view.mirror.until(() => this.running === 0, this.coordinator.caller.settings.requestTimeoutMs);
   }
 
   findRoute(lane: Lane): Route | null {
@@ -157,7 +175,7 @@ export class ShardCaller implements LaneDeps {
     if (destination !== null) return { process, shard, token, destination, isLocal: false };
     const problem = `the holder of ${this.describe(lane.key)} uses connect(), and so takes no calls from other processes`;
     this.endAll(
-      lane.waiting,
+      lane.waiting.items(),
       this.coordinator.links === null
         ? this.elsewhereError(lane.key)
         : new ClientError("unimplemented", problem),
@@ -172,21 +190,20 @@ export class ShardCaller implements LaneDeps {
   /** Ends the requests for a key that will get no holder. */
   private endIfHopeless(lane: Lane): null {
     const { view, coordinator } = this;
-    const { waiting } = lane;
     const isLast =
       coordinator.shutdown.isClosing &&
       view.mirror.revision > 0 &&
       [...view.processes.values()].every((one) => one.isClosing || this.board.isLocal(one.id));
     if (isLast)
       this.endAll(
-        waiting,
+        lane.waiting.items(),
         new ClientError("closed", `the last process that holds ${view.subject} is closing`),
       );
     return null;
   }
 
-  private endAll(travellers: Iterable<Traveller>, error: ClientError): void {
-    for (const traveller of [...travellers]) this.started.get(traveller)?.end(error);
+  private endAll(travellers: readonly Traveller[], error: ClientError): void {
+    for (const traveller of travellers) traveller.end(error);
   }
 
   private describe(key: string): string {

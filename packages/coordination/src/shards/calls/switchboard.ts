@@ -82,7 +82,8 @@ export class Switchboard implements Destination {
 
   /** Whether the current code belongs to an object's `open`, method or disposal. Only their owners have a parent. */
   isInObject(): boolean {
-    return nestOf(this.coordinator.shutdown.work.current).some(({ owner }) => owner.parent !== undefined);
+    const { current } = this.coordinator.shutdown.work;
+    return current !== undefined && nestOf(current).some(({ owner }) => owner.parent !== undefined);
   }
 
   isLocal(process: string): boolean {

@@ -51,7 +51,7 @@ export type Frame = {
 };
 
 export type WireOwner = {
-  /** Throws if the frame is invalid, which closes the link. */
+  /** Throws if the frame is invalid, which closes the link. It must not keep the reader. */
   onFrame(kind: number, number: number, fields: ByteReader): void;
   /** Called once, also after {@link Wire.close}. */
   onClose(): void;
@@ -129,13 +129,14 @@ export class Wire implements PipeListener {
     this.inputBytes += chunk.length;
     if (this.inputBytes < this.neededBytes) return;
     const bytes = this.input.length === 1 ? chunk : Buffer.concat(this.input);
+    const reader = new ByteReader();
     let at = 0;
     try {
       while (!this.isClosed) {
         this.neededBytes = lengthBytes + (bytes.length - at < lengthBytes ? 0 : readU32be(bytes, at));
         if (this.neededBytes > frameBytesMax) return this.close();
         if (bytes.length - at < this.neededBytes) break;
-        this.read(new ByteReader(bytes.subarray(at + lengthBytes, (at += this.neededBytes))));
+        this.read(reader.open(bytes, at + lengthBytes, (at += this.neededBytes)));
       }
     } catch {
       return this.close();

@@ -91,7 +91,7 @@ export class HeldShard implements ShardState {
   /** Queues a call that has no refusal. */
   accept(call: Invocation): void {
     const object = this.objectOf(call.request.key);
-    call.waitIn(object.queue);
+    object.queue.add(call);
     object.wake();
   }
 

@@ -9,6 +9,7 @@ import type { HeapBudget } from "@quorate/etcd-client/heap-budget";
 import { isError } from "@quorate/foundation";
 import { logError, messageOf } from "@quorate/machine";
 import { callOverheadBytes, type Exchange, type Reply, type Request, windowBytes } from "../exchange.ts";
+import type { LinkedList } from "../linked-list.ts";
 
 const stackLengthMax = 4_096;
 
@@ -26,7 +27,9 @@ export class Invocation implements Exchange {
   /** Called when the window has grown. */
   onWindow: (() => void) | null = null;
   /** The calls among which it waits. */
-  queue: Set<Invocation> | null = null;
+  list: LinkedList<Invocation> | null = null;
+  previous: Invocation | null = null;
+  next: Invocation | null = null;
   private readonly onReply: (reply: Reply) => void;
   private readonly budget: HeapBudget;
 
@@ -40,12 +43,6 @@ export class Invocation implements Exchange {
     this.onReply = onReply;
     this.budget = budget;
     budget.add(Invocation.bytesOf(request));
-  }
-
-  /** Moves it to the end of a queue, or out of any. */
-  waitIn(queue: Set<Invocation> | null): void {
-    this.queue?.delete(this);
-    this.queue = queue?.add(this) ?? null;
   }
 
   /** Sends a reply that is not the last. */
@@ -92,7 +89,7 @@ export class Invocation implements Exchange {
   private end(): boolean {
     if (this.isOver) return false;
     this.isOver = true;
-    this.waitIn(null);
+    this.list?.delete(this);
     this.budget.add(-Invocation.bytesOf(this.request));
     return true;
   }

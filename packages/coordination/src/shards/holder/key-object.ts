@@ -10,8 +10,10 @@ import { aborted, backoffMs, pause, timerMsMax } from "@quorate/foundation";
 import { messageOf } from "../../errors.ts";
 import { type Hold, isCausedByAbort } from "../../hold.ts";
 import { moved, waitingMax } from "../exchange.ts";
+import { LinkedList } from "../linked-list.ts";
 import type { Host, ShardHold } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
+import type { Evictable } from "./object-pool.ts";
 import { type OpenObject, runMethod, runStream, turnIfDue } from "./run-method.ts";
 
 /** What a key needs of its shard. */
@@ -32,8 +34,11 @@ const restartLimits = { firstMs: 500, maxMs: 30_000, jitter: 0.2 };
 /** Opens a key's object when it is needed, runs its calls one at a time, and disposes of it. */
 export class KeyObject {
   readonly key: string;
-  /** An empty one is replaced, for the reason that `ShortLivedMap` gives. */
-  queue = new Set<Invocation>();
+  readonly queue = new LinkedList<Invocation>();
+  /** Its place in the pool. */
+  list: LinkedList<Evictable> | null = null;
+  previous: Evictable | null = null;
+  next: Evictable | null = null;
   private readonly host: Host;
   private readonly shard: ShardState;
   /** Its own, so that a close that this key's code awaits still waits for the other keys. */
@@ -70,7 +75,7 @@ export class KeyObject {
   get isFull(): boolean {
     return (
       this.queue.size >= waitingMax &&
-      [...this.queue].filter(({ request }) => !request.isStream).length >= waitingMax
+      this.queue.items().filter(({ request }) => !request.isStream).length >= waitingMax
     );
   }
 
@@ -96,7 +101,7 @@ export class KeyObject {
 
   /** Refuses the calls that wait, and stops the object. */
   cutOff(reason: ClientError): void {
-    for (const call of this.queue) call.finish(moved);
+    for (const call of this.queue.items()) call.finish(moved);
     this.stop(reason);
   }
 
@@ -120,7 +125,7 @@ export class KeyObject {
 
   /** Lets a drain run the nested calls that wait, and for their order the calls ahead of them. */
   admitNested(): void {
-    const calls = [...this.queue];
+    const calls = this.queue.items();
     for (const call of calls.slice(0, calls.findLastIndex(({ request }) => request.isNested) + 1))
       call.isAdmitted = true;
     this.wake();
@@ -143,15 +148,16 @@ export class KeyObject {
     if (host.mode === "hash" && this.object !== null) host.pool.noteUse(this);
   }
 
-  private get next(): Invocation | undefined {
-    const [call] = this.queue;
+  private get nextCall(): Invocation | undefined {
+    const call = this.queue.first ?? undefined;
     return this.shard.isServing || call?.isAdmitted === true ? call : undefined;
   }
 
   private get isWanted(): boolean {
     const { shard } = this;
     return (
-      !shard.hold.signal.aborted && ((this.host.mode === "key" && shard.isServing) || this.next !== undefined)
+      !shard.hold.signal.aborted &&
+      ((this.host.mode === "key" && shard.isServing) || this.nextCall !== undefined)
     );
   }
 
@@ -199,7 +205,7 @@ export class KeyObject {
     } catch (thrown) {
       if (signal.aborted && isCausedByAbort(thrown, signal)) return true;
       life.abort(new ClientError("closed", `${this.subject} has failed to open`, { cause: thrown }));
-      for (const call of this.queue) call.failWith("open", thrown, "refused");
+      for (const call of this.queue.items()) call.failWith("open", thrown, "refused");
       host.report(new Error(`open has failed for ${this.subject}: ${messageOf(thrown)}`, { cause: thrown }));
       return false;
     } finally {
@@ -242,18 +248,17 @@ export class KeyObject {
     // The caller stores the promise of this loop first.
     await turnIfDue(host);
     for (
-      let call = this.next;
+      let call = this.nextCall;
       call !== undefined && shard.isExclusive() && !object.hold.signal.aborted;
-      call = this.next
+      call = this.nextCall
     ) {
-      call.waitIn(null);
+      this.queue.delete(call);
       this.running = call;
       const iterator = await runMethod(object, call);
       this.running = null;
       if (iterator !== null) this.addStream(object, call, iterator);
       if (this.queue.size > 0) await turnIfDue(host);
     }
-    if (this.queue.size === 0) this.queue = new Set();
     this.noteUse();
     this.serving = null;
     shard.noteQuiet();

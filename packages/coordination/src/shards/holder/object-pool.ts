@@ -3,9 +3,10 @@
  */
 
 import type { HeapBudget } from "@quorate/etcd-client/heap-budget";
+import { type Linked, LinkedList } from "../linked-list.ts";
 
 /** An object that can be closed before its `idleMs`. Returns false if it is in use. */
-export type Evictable = { closeIfIdle(): boolean };
+export type Evictable = Linked<Evictable> & { closeIfIdle(): boolean };
 
 /** The signal, the closures and the timer of an object, without the program's own data. */
 const objectBytes = 4_500;
@@ -18,7 +19,7 @@ export class ObjectPool {
   private readonly objectsMax: number;
   private count = 0;
   /** By their last use. Some are in use again. */
-  private readonly used = new Set<Evictable>();
+  private readonly used = new LinkedList<Evictable>();
 
   constructor(budget: HeapBudget) {
     this.budget = budget;
@@ -33,7 +34,6 @@ export class ObjectPool {
 
   /** Call it whenever an object may have become idle. */
   noteUse(object: Evictable): void {
-    this.used.delete(object);
     this.used.add(object);
   }
 
@@ -45,7 +45,7 @@ export class ObjectPool {
   makeRoom(): boolean {
     if (this.count < this.objectsMax) return true;
     if (this.count >= 1.5 * this.objectsMax) return false;
-    for (const object of this.used) {
+    for (let object = this.used.first; object !== null; object = this.used.first) {
       this.used.delete(object);
       if (object.closeIfIdle()) return true;
     }

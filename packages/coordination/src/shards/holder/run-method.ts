@@ -2,6 +2,7 @@
  * Runs one method of an object, or one generator, and replies for it. A result or an item leaves only under a valid hold.
  */
 
+import type { Cancellation } from "@quorate/etcd-client/abort";
 import { ClientError, toClientError } from "@quorate/etcd-client/error";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { costOf, decodeValue, encodeValue, failed, moved } from "../exchange.ts";
@@ -18,6 +19,22 @@ export type OpenObject = {
   /** Whether no other process can have the key yet. It reads the clock. */
   readonly isExclusive: () => boolean;
 };
+
+/** A method's second argument. Its `signal` is an own property, so a spread copies it. A getter in an object literal would cost a microsecond. */
+class MethodContext {
+  static readonly #signal: PropertyDescriptor = {
+    enumerable: true,
+    get(this: MethodContext): AbortSignal {
+      return this.#cancellation.signal;
+    },
+  };
+  readonly #cancellation: Cancellation;
+
+  constructor(cancellation: Cancellation) {
+    this.#cancellation = cancellation;
+    Object.defineProperty(this, "signal", MethodContext.#signal);
+  }
+}
 
 /** After so many calls or items without I/O, the event loop must turn, or it could not renew the lease. */
 const stepsPerTurn = 256;
@@ -41,7 +58,6 @@ export async function runMethod(
 ): Promise<AsyncIterator<unknown> | null> {
   const { host, hold, methods } = object;
   const { method: name, input, isStream } = call.request;
-  const { cancellation } = call;
   let result: unknown;
   try {
     // What every object inherits is no method, because a name can come from a user's request.
@@ -51,11 +67,7 @@ export async function runMethod(
       call.finish(failed("unimplemented", `the object has no method ${name}`, "refused"));
       return null;
     }
-    const context = {
-      get signal(): AbortSignal {
-        return cancellation.signal;
-      },
-    };
+    const context = new MethodContext(call.cancellation);
     call.hasBegun = true;
     result = await host.coordinator.shutdown.work.call("job", object.owner, hold, (): unknown =>
       method.call(methods, decodeValue(input), context),

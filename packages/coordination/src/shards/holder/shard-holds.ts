@@ -18,6 +18,7 @@ import {
   type Request,
   refuse,
 } from "../exchange.ts";
+import { LinkedList } from "../linked-list.ts";
 import { type HoldRecord, type ProcessRecord, shardId, shardKeys } from "../shard-layout.ts";
 import { DrainBatches, type DrainState } from "./drain-batches.ts";
 import { HeldShard, type ShardEvents } from "./held-shard.ts";
@@ -49,7 +50,7 @@ export class ShardHolds implements Destination {
   /** The serial number of the first claim of each shard that may have succeeded. */
   private readonly claimed = new Map<string, number>();
   /** Calls from processes that have seen such a claim before this one. */
-  private readonly early = new Set<Invocation>();
+  private readonly early = new LinkedList<Invocation>();
   private readonly toClaim = new Set<string>();
   /** With their tokens. */
   private readonly toRelease = new Map<string, number>();
@@ -89,7 +90,7 @@ export class ShardHolds implements Destination {
     let losses = 0;
     for (const shard of shards) losses += Number(this.reviewOne(shard));
     if (losses > 0) this.host.report(this.lostError("its key was deleted"));
-    for (const call of [...this.early]) this.deliver(call);
+    for (const call of this.early.items()) this.deliver(call);
     this.drains.advance({ ...this.leaving, isReleasing: this.toRelease.size > 0 });
     this.onChange();
   }
@@ -140,7 +141,7 @@ export class ShardHolds implements Destination {
       return refuse(failed("busy", "its holder's memory budget is full", "refused"), onReply);
     const call = new Invocation(request, onReply, budget);
     if (shard) shard.accept(call);
-    else call.waitIn(this.early);
+    else this.early.add(call);
     return call;
   }
 
