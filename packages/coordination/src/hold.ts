@@ -54,7 +54,7 @@ export function createHold(
   const hold: Hold = {
     signal,
     fencingToken,
-    held: dependOnLease(asGuard(compare.createRevision(key).equals(fencingToken), "lost"), lease.id),
+    held: heldCondition(key, fencingToken, lease),
     throwIfLost() {
       // Reading the clock aborts the signal of a lease that has expired.
       lease.isHeld();
@@ -66,6 +66,11 @@ export function createHold(
     controller.abort(reason);
   };
   return { hold, end };
+}
+
+/** The `held` of the hold that `key` represents. */
+export function heldCondition(key: Bytes, fencingToken: number, lease: Lease): Compare {
+  return dependOnLease(asGuard(compare.createRevision(key).equals(fencingToken), "lost"), lease.id);
 }
 
 /** Whether an error is how code reacts to the signal, as `fetch` and Node's timers do, and so not a failure to report. */

@@ -48,7 +48,7 @@ export type MirrorOptions<Entry = KeyValue> = {
   readonly trustsWatch?: () => boolean;
   /** The memory that the owner needs for an entry, besides the mirror's own. A copy with this option counts as data. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
-  /** For an owner that keeps the values itself: what the copy keeps instead. `beforeChanges` then gets the first load page by page. */
+  /** For an owner that keeps the values itself: what the copy keeps instead. A `beforeChanges` then gets the first load page by page. */
   readonly summarize?: (keyValue: KeyValue, bytes: number) => Entry;
   /** Called when a copy that was loaded stops following the store. Default: the client's `onEvent`, or else a process warning. */
   readonly onTooLarge?: (error: ClientError) => void;
@@ -374,6 +374,7 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
 
   private async load(): Promise<void> {
     const { caller, clock, watches } = this.coordinator;
+    const { summarize, beforeChanges } = this.options;
     const [startMs, epoch] = [clock.now(), watches.epoch];
     const changes: KeyChange[] = [];
     const missing = new Map(this.entries);
@@ -395,7 +396,8 @@ export class Mirror<Entry extends KeyValue | KeySummary = KeyValue> {
         if (known === undefined || !isSame(known, keyValue)) changes.push({ key: keyValue.key, keyValue });
       }
       // Nobody reads the copy yet, so it need not be whole. If this load fails, the next one corrects it.
-      if (this.revision === 0 && this.options.summarize !== undefined) await this.store(changes.splice(0));
+      if (this.revision === 0 && summarize !== undefined && beforeChanges !== undefined)
+        await this.store(changes.splice(0));
     }
     for (const id of missing.keys()) changes.push({ key: keyOfId(id), keyValue: null });
     this.unconfirmed = [{ revision, startMs }];

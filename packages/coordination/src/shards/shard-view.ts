@@ -3,6 +3,7 @@
  */
 
 import type { Coordinator } from "../coordinator.ts";
+import { KeySummary } from "../key-summary.ts";
 import { type KeyChange, Mirror } from "../mirror.ts";
 import {
   type HoldRecord,
@@ -40,7 +41,7 @@ export class ShardView {
   /** Ends with a slash. */
   readonly prefix: string;
   readonly subject: string;
-  readonly mirror: Mirror;
+  readonly mirror: Mirror<KeySummary>;
   readonly listeners = new Set<ViewListener>();
   readonly processes = new Map<string, KnownProcess>();
   /** By the shard's ID. */
@@ -56,6 +57,7 @@ export class ShardView {
     this.subject = `shards "${name}"`;
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs,
+      summarize: (keyValue, bytes) => new KeySummary(keyValue, bytes),
       afterChanges: (changes) => this.note(changes),
     });
   }
@@ -85,6 +87,8 @@ export class ShardView {
 
   private note(changes: readonly KeyChange[]): void {
     const shards: string[] = [];
+    // The claims of one write have the same text.
+    let last = { text: "", record: readHold("") };
     for (const { key, keyValue } of changes) {
       const rest = decoder.decode(key).slice(this.prefix.length);
       const text = keyValue?.text() ?? "";
@@ -92,7 +96,8 @@ export class ShardView {
         const shard = rest.slice(shardKeys.held.length);
         if (keyValue === null) this.holds.delete(shard);
         else {
-          const { process, serial, sinceMs } = readHold(text);
+          if (text !== last.text) last = { text, record: readHold(text) };
+          const { process, serial, sinceMs } = last.record;
           this.holds.set(shard, {
             process,
             serial,

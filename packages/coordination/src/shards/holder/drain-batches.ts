@@ -100,10 +100,10 @@ export class DrainBatches {
     return hasSuccessor && nowMs < endMs ? batchSize : size;
   }
 
-  private isMoving({ id, hold }: HeldShard, hasSuccessor: boolean): boolean {
+  private isMoving({ id, token }: HeldShard, hasSuccessor: boolean): boolean {
     const { view } = this.host;
     const stored = view.holds.get(id);
-    if (stored !== undefined) return stored.token === hold.fencingToken;
+    if (stored !== undefined) return stored.token === token;
     return hasSuccessor && !view.isUnlisted(id.slice(id.indexOf("/") + 1));
   }
 }

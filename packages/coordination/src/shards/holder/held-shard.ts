@@ -6,18 +6,19 @@
  * After five seconds it aborts the signals anyway.
  */
 
-import { onAbort } from "@quorate/etcd-client/abort";
+import { type Cancellation, onAbort } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { Lease } from "@quorate/etcd-client/lease";
 import { patienceMs } from "@quorate/etcd-client/running-work";
 import { lostError } from "../../errors.ts";
-import { createHold, type Hold } from "../../hold.ts";
+import { heldCondition } from "../../hold.ts";
 import { failed, moved, type Reply, type Request, waitingMax } from "../exchange.ts";
 import { type ProcessRecord, shardKeys } from "../shard-layout.ts";
 import type { KnownHold } from "../shard-view.ts";
-import type { Host } from "./host.ts";
+import type { Host, ShardHold } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
 import { KeyObject, type ShardState } from "./key-object.ts";
+import { SignalCarrier } from "./signal-carrier.ts";
 
 /** Each is called at most once. */
 export type ShardEvents = {
@@ -34,12 +35,12 @@ const admitAfterMs = 1_000;
 /** The hold of a shard, and the objects of its keys. */
 export class HeldShard implements ShardState {
   readonly id: string;
-  readonly hold: Hold;
+  readonly token: number;
+  reason: ClientError | null = null;
   isServing = true;
   private readonly host: Host;
   private readonly lease: Lease;
   private readonly events: ShardEvents;
-  private readonly abort: (reason: ClientError) => void;
   private readonly objects = new Map<string, KeyObject>();
   private isLost = false;
   /** Cancels the timer of a drain; null without one. */
@@ -52,15 +53,12 @@ export class HeldShard implements ShardState {
 
   constructor(host: Host, { shard, token }: KnownHold, lease: Lease, events: ShardEvents) {
     const { view } = host;
-    // First, so that the hold is known to be lost when its signal is aborted.
     this.forgetLease = onAbort(lease.signal, () => this.lose(lostError(view.subject, lease.signal.reason)));
-    const { hold, end } = createHold(view.subject, view.prefix + shardKeys.held + shard, token, lease);
     this.id = shard;
-    this.hold = hold;
+    this.token = token;
     this.host = host;
     this.lease = lease;
     this.events = events;
-    this.abort = end;
     if (host.mode === "key") this.objectOf(shard.slice(shard.indexOf("/") + 1)).wake();
   }
 
@@ -69,7 +67,7 @@ export class HeldShard implements ShardState {
     return Array.from(this.objects.values(), ({ key, work }) => ({ key, work }));
   }
 
-  /** Resolves when its objects have ended, once its signal is aborted. */
+  /** Resolves when its objects have ended, once it has a `reason`. */
   get workEnded(): Promise<unknown> {
     return Promise.all(Array.from(this.objects.values(), (object) => object.ended));
   }
@@ -77,9 +75,20 @@ export class HeldShard implements ShardState {
   /** Reading the clock ends a lease that has expired, and so this hold. */
   readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
 
+  holdFor(key: string, life: Cancellation): ShardHold {
+    const { token, lease } = this;
+    const throwIfLost = (): void => {
+      lease.isHeld();
+      const reason = this.reason ?? life.reason;
+      if (reason !== null) throw reason;
+    };
+    const held = heldCondition(this.host.view.prefix + shardKeys.held + this.id, token, lease);
+    return Object.assign(new SignalCarrier(life), { key, fencingToken: token, held, throwIfLost });
+  }
+
   /** Why it does not take a request now; null if it does. */
   findRefusal({ key, isStream }: Request): Reply | null {
-    if (!this.isExclusive() || this.hold.signal.aborted) return moved;
+    if (!this.isExclusive() || this.reason !== null) return moved;
     const object = this.objects.get(key);
     if (object === undefined && !this.host.pool.makeRoom())
       return failed("busy", "its holder has no memory for another object", "refused");
@@ -122,7 +131,7 @@ export class HeldShard implements ShardState {
   }
 
   noteQuiet(): void {
-    if (this.isServing || this.hold.signal.aborted) return;
+    if (this.isServing || this.reason !== null) return;
     while (this.awaited.at(-1)?.isAwaited === false) this.awaited.pop();
     if (this.awaited.length > 0) return;
     const objects = [...this.objects.values()];
@@ -150,9 +159,9 @@ export class HeldShard implements ShardState {
   }
 
   private close(reason: ClientError): void {
-    if (this.hold.signal.aborted) return;
+    if (this.reason !== null) return;
     this.isServing = false;
-    this.abort(reason);
+    this.reason = reason;
     for (const object of this.objects.values()) object.cutOff(reason);
     void this.passOn();
   }

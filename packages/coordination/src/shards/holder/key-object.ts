@@ -2,13 +2,13 @@
  * One key at its holder: the calls that wait for it, and the objects that `open` returns for it, one after the other.
  */
 
-import { onAbort } from "@quorate/etcd-client/abort";
+import { Cancellation } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
 import { setWaitTimer, waitClock } from "@quorate/etcd-client/fake-timers";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
-import { aborted, backoffMs, pause, timerMsMax } from "@quorate/foundation";
+import { backoffMs, pause, timerMsMax } from "@quorate/foundation";
 import { messageOf } from "../../errors.ts";
-import { type Hold, isCausedByAbort } from "../../hold.ts";
+import { isCausedByAbort } from "../../hold.ts";
 import { moved, waitingMax } from "../exchange.ts";
 import { LinkedList } from "../linked-list.ts";
 import type { Host, ShardHold } from "./host.ts";
@@ -18,10 +18,13 @@ import { type OpenObject, runMethod, runStream, turnIfDue } from "./run-method.t
 
 /** What a key needs of its shard. */
 export type ShardState = {
-  readonly hold: Hold;
+  /** Why its hold has ended; null while it lasts. */
+  readonly reason: ClientError | null;
   /** False once only admitted calls may begin. */
   readonly isServing: boolean;
   readonly isExclusive: () => boolean;
+  /** The hold of one object, whose signal `life` aborts. */
+  holdFor(key: string, life: Cancellation): ShardHold;
   /** Called when a key is no longer awaited. */
   noteQuiet(): void;
   /** Called when a key has no object, and will open none. */
@@ -47,7 +50,9 @@ export class KeyObject {
   private living: Promise<void> | null = null;
   private phase: "closed" | "opening" | "open" | "disposing" = "closed";
   /** Has the signal of the present object, from `open` until its disposal has ended. */
-  private life: AbortController | null = null;
+  private life: Cancellation | null = null;
+  /** Ends the wait after a failed `open`. */
+  private backoff: AbortController | null = null;
   private object: OpenObject | null = null;
   /** The loop over the queue, and the call that it runs. */
   private serving: Promise<void> | null = null;
@@ -66,7 +71,7 @@ export class KeyObject {
   get isAwaited(): boolean {
     return (
       this.serving !== null ||
-      this.life?.signal.aborted === true ||
+      (this.life !== null && this.life.reason !== null) ||
       (this.phase === "opening" && this.host.mode === "hash")
     );
   }
@@ -87,7 +92,7 @@ export class KeyObject {
     return this.phase === "opening" ? "open" : "its disposal";
   }
 
-  /** Resolves when its work has ended, once the shard's signal is aborted. */
+  /** Resolves when its work has ended, once the shard's hold has ended. */
   get ended(): Promise<void> {
     return this.living ?? Promise.resolve();
   }
@@ -101,6 +106,8 @@ export class KeyObject {
 
   /** Refuses the calls that wait, and stops the object. */
   cutOff(reason: ClientError): void {
+    this.backoff?.abort(reason);
+    this.life?.abort(reason);
     for (const call of this.queue.items()) call.finish(moved);
     this.stop(reason);
   }
@@ -132,7 +139,7 @@ export class KeyObject {
   }
 
   closeIfIdle(): boolean {
-    if (this.isUsed || this.life?.signal.aborted !== false) return false;
+    if (this.isUsed || this.life?.reason !== null) return false;
     this.life.abort(new ClientError("closed", `${this.subject} was idle`));
     return true;
   }
@@ -156,8 +163,7 @@ export class KeyObject {
   private get isWanted(): boolean {
     const { shard } = this;
     return (
-      !shard.hold.signal.aborted &&
-      ((this.host.mode === "key" && shard.isServing) || this.nextCall !== undefined)
+      shard.reason === null && ((this.host.mode === "key" && shard.isServing) || this.nextCall !== undefined)
     );
   }
 
@@ -174,7 +180,10 @@ export class KeyObject {
       const startMs = clock.now();
       if ((await this.liveOnce()) || host.mode === "hash") continue;
       failures = clock.now() - startMs > restartLimits.maxMs ? 1 : failures + 1;
-      await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), shard.hold.signal);
+      if (shard.reason !== null) break;
+      this.backoff = new AbortController();
+      await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), this.backoff.signal);
+      this.backoff = null;
     }
     host.counts.objects--;
     host.pool.add(-1);
@@ -187,42 +196,35 @@ export class KeyObject {
   private async liveOnce(): Promise<boolean> {
     const { host, shard, key } = this;
     const { shutdown } = host.coordinator;
-    const life = new AbortController();
-    const { signal } = life;
-    const forget = onAbort(shard.hold.signal, () => life.abort(shard.hold.signal.reason));
-    const throwIfLost = (): void => {
-      shard.hold.throwIfLost();
-      signal.throwIfAborted();
-    };
-    const hold: ShardHold = { ...shard.hold, key, signal, throwIfLost };
+    const life = new Cancellation();
+    const hold = shard.holdFor(key, life);
     [this.phase, this.life] = ["opening", life];
     try {
       const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", this.owner, hold, () =>
         host.open(hold),
       );
-      await this.stayOpen({ host, owner: this.owner, hold, methods, isExclusive: shard.isExclusive }, life);
+      await this.stayOpen({ host, owner: this.owner, hold, life, methods, isExclusive: shard.isExclusive });
       return true;
     } catch (thrown) {
-      if (signal.aborted && isCausedByAbort(thrown, signal)) return true;
+      if (life.reason !== null && isCausedByAbort(thrown, life.signal)) return true;
       life.abort(new ClientError("closed", `${this.subject} has failed to open`, { cause: thrown }));
       for (const call of this.queue.items()) call.failWith("open", thrown, "refused");
       host.report(new Error(`open has failed for ${this.subject}: ${messageOf(thrown)}`, { cause: thrown }));
       return false;
     } finally {
-      forget();
       [this.phase, this.life] = ["closed", null];
       shard.noteQuiet();
     }
   }
 
   /** Serves until the signal is aborted, waits for the object's work, and disposes of it. Never rejects. */
-  private async stayOpen(object: OpenObject, life: AbortController): Promise<void> {
+  private async stayOpen(object: OpenObject): Promise<void> {
     const { host } = this;
     const { shutdown } = host.coordinator;
     [this.phase, this.object] = ["open", object];
     const cancelIdle = host.mode === "hash" ? this.closeWhenIdle() : null;
     this.wake();
-    await aborted(life.signal);
+    await whenAborted(object.life);
     cancelIdle?.();
     this.object = null;
     host.pool.forget(this);
@@ -249,7 +251,7 @@ export class KeyObject {
     await turnIfDue(host);
     for (
       let call = this.nextCall;
-      call !== undefined && shard.isExclusive() && !object.hold.signal.aborted;
+      call !== undefined && shard.isExclusive() && object.life.reason === null;
       call = this.nextCall
     ) {
       this.queue.delete(call);
@@ -265,7 +267,7 @@ export class KeyObject {
   }
 
   private addStream(object: OpenObject, call: Invocation, iterator: AsyncIterator<unknown>): void {
-    if (object.hold.signal.aborted) call.finish(moved);
+    if (object.life.reason !== null) call.finish(moved);
     const streams = (this.streams ??= new Map<Invocation, Promise<void>>());
     const remove = (): void => {
       streams.delete(call);
@@ -295,4 +297,8 @@ export class KeyObject {
   private get subject(): string {
     return `the key ${JSON.stringify(this.key)} of ${this.host.view.subject}`;
   }
+}
+
+function whenAborted(life: Cancellation): Promise<unknown> {
+  return life.reason === null ? new Promise((resolve) => (life.listener = resolve)) : Promise.resolve();
 }

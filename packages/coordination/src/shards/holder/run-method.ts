@@ -8,33 +8,20 @@ import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { costOf, decodeValue, encodeValue, failed, moved } from "../exchange.ts";
 import type { Host, ShardHold } from "./host.ts";
 import { type Invocation, wrongKindError } from "./invocation.ts";
+import { SignalCarrier } from "./signal-carrier.ts";
 
 /** An object that is open. */
 export type OpenObject = {
   readonly host: Host;
   readonly owner: WorkOwner;
   readonly hold: ShardHold;
+  /** Aborts the hold's signal. */
+  readonly life: Cancellation;
   /** What `open` has returned. */
   readonly methods: unknown;
   /** Whether no other process can have the key yet. It reads the clock. */
   readonly isExclusive: () => boolean;
 };
-
-/** A method's second argument. Its `signal` is an own property, so a spread copies it. A getter in an object literal would cost a microsecond. */
-class MethodContext {
-  static readonly #signal: PropertyDescriptor = {
-    enumerable: true,
-    get(this: MethodContext): AbortSignal {
-      return this.#cancellation.signal;
-    },
-  };
-  readonly #cancellation: Cancellation;
-
-  constructor(cancellation: Cancellation) {
-    this.#cancellation = cancellation;
-    Object.defineProperty(this, "signal", MethodContext.#signal);
-  }
-}
 
 /** After so many calls or items without I/O, the event loop must turn, or it could not renew the lease. */
 const stepsPerTurn = 256;
@@ -67,7 +54,7 @@ export async function runMethod(
       call.finish(failed("unimplemented", `the object has no method ${name}`, "refused"));
       return null;
     }
-    const context = new MethodContext(call.cancellation);
+    const context = new SignalCarrier(call.cancellation);
     call.hasBegun = true;
     result = await host.coordinator.shutdown.work.call("job", object.owner, hold, (): unknown =>
       method.call(methods, decodeValue(input), context),

@@ -77,7 +77,7 @@ export class ShardHolder {
   /** Whether this process has a shard's hold, and its signal is not aborted. */
   holds(shard: string, token: number): boolean {
     const held = this.parts?.holds.held.get(shard);
-    return held?.hold.fencingToken === token && held.isExclusive() && !held.hold.signal.aborted;
+    return held?.token === token && held.isExclusive() && held.reason === null;
   }
 
   /** Call it when the list of keys has changed. */

@@ -99,7 +99,7 @@ export class ShardHolds implements Destination {
   noteTokenFloor(floor: number): void {
     this.tokenFloor = Math.max(this.tokenFloor, floor);
     for (const shard of this.held.values())
-      if (shard.hold.fencingToken < floor)
+      if (shard.token < floor)
         shard.lose(this.lostError("another cluster may have issued higher fencing tokens"));
   }
 
@@ -148,7 +148,7 @@ export class ShardHolds implements Destination {
   /** Null if this process does not have that hold, and undefined if it may be about to learn of it. */
   private shardFor({ shard, token }: Request): HeldShard | null | undefined {
     const held = this.held.get(shard);
-    if (held?.hold.fencingToken === token) return held;
+    if (held?.token === token) return held;
     return this.claimed.has(shard) ? undefined : null;
   }
 
@@ -176,7 +176,7 @@ export class ShardHolds implements Destination {
     }
     if (stored !== undefined || !isWanted) claimed.delete(shard);
     const held = this.held.get(shard);
-    const isLost = held !== undefined && held.hold.fencingToken !== own?.token && held.isExclusive();
+    const isLost = held !== undefined && held.token !== own?.token && held.isExclusive();
     if (isLost) held.lose(this.lostError("its key was deleted"));
     // A key without a lease is a copy, which would never expire.
     const unused = stored?.lease === 0n ? stored : own;
