@@ -364,6 +364,13 @@ export class Machine {
     return () => resumeProcess(gate, this.site.testbed.world.time);
   }
 
+  /** Stalls the disk until the returned function is called. */
+  stallDisk(): () => void {
+    const trouble = { what: { kind: "stall" }, perMillion: 1_000_000 } as const;
+    this.disk.begin(trouble);
+    return () => this.disk.end(trouble);
+  }
+
   /** Restores the archive into this machine's data directory. */
   restore(options: Partial<RestoreArchiveOptions> = {}) {
     const { name, dataDir, ip } = this;

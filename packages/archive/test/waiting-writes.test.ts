@@ -66,6 +66,19 @@ describe("writes with automatic recovery", () => {
     assert.ok((await lostSpanMs(site, [...before, ...after])) <= lagMs);
   });
 
+  scenario("a leader whose disk has stalled counts the lag from the commit of a write", async (site) => {
+    site.archive = { autoRecover: true, lagMs: 1000 };
+    const [leader, follower] = await site.startThree();
+    leader.link = (request, apply) =>
+      request.key.startsWith("log/") ? unreachable(request, apply) : site.direct(request, apply);
+    const endStall = leader.stallDisk();
+    const before = await keepWriting(site, [follower], 600);
+    endStall();
+    const after = await keepWriting(site, [leader], 1500);
+    assert.ok(before.every(({ key }) => key !== ""));
+    assert.ok((await lostSpanMs(site, [...before, ...after])) <= 1000);
+  });
+
   guarantee(
     "a write fails definitely at its timeout, and reads, renewals and releases go on",
     async (site) => {

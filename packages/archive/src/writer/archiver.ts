@@ -77,7 +77,7 @@ export class Archiver {
     this.ownership = new Ownership(objects);
     this.marks = new Marks(host.clock.now());
     this.progress = new Progress(this.marks, this.log);
-    this.backlog = new Backlog(storeMember, this.marks, this.progress);
+    this.backlog = new Backlog(storeMember, this.progress, host.clock.now());
     this.watch = new SurvivorWatch(context, storeMember, this.ownership);
     this.restoreCheck = new RestoreCheck(context, () => this.noteLoss());
     this.failureLog = new FailureLog(context);
@@ -359,6 +359,7 @@ export class Archiver {
       this.now(),
       member.lead === 0 ? null : this.log.lastIndex(),
     );
+    this.backlog.noteCommit(this.now());
     return this.marks.latest;
   }
 

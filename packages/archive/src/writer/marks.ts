@@ -67,11 +67,6 @@ export class Marks {
     return this.unsaved.flatMap(({ mark }) => (mark.index >= first && mark.index <= last ? [mark] : []));
   }
 
-  /** A monotonic time before which this member had applied no entry after `index`. */
-  appliedAfterMs(index: number): number {
-    return this.unsaved.find(({ mark }) => mark.index > index)?.sinceMs ?? this.notedAtMs;
-  }
-
   /** An upper bound on the age of the oldest entry that is not archived; 0 if there is none. */
   lagMs(nowMs: number): number {
     return nowMs - (this.unsaved[0]?.sinceMs ?? nowMs);
