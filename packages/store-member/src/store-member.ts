@@ -230,6 +230,7 @@ export class StoreMember {
       member.addStateVolume({
         volume,
         fileBytes: () => store.sizes().totalBytes,
+        inUseBytes: () => store.sizes().inUseBytes,
         // A long value needs consecutive pages, and the latest commits still use theirs.
         reusableBytes: () => (store.sizes().totalBytes - store.sizes().inUseBytes) / 2,
         shrink: () =>

@@ -173,3 +173,48 @@ test(
       ["auto-compaction-on-quota"],
     ),
 );
+
+test("full volumes: members with a little room, too little for writes, compact a deletion", options, () =>
+  simulate(
+    async ({ round, user, all, leader }) => {
+      const infrastructure = infrastructureOf(round.testbed);
+      for (let key = 0; key < 10; key++) await user.put(`fill/${key}`, 8192, leader);
+      // The second time takes what the members have freed.
+      for (let times = 0; times < 2; times++) {
+        for (const machine of all) infrastructure.fillVolume(machine, 64 * 1024);
+        await round.sleep(3000);
+      }
+      for (const machine of all) {
+        const { spaceGate, diskSpace } = infrastructure.memberOf(machine) ?? assert.fail();
+        for (let bytes = volumeBytes; !spaceGate.admit("history", 12_000);)
+          infrastructure.resizeVolume(machine, (bytes += 512));
+        assert.equal(diskSpace.levels.own, "full");
+      }
+      await user.deleteFill(leader);
+      await user.expectWrites("XF5", all);
+    },
+    ["auto-compaction-on-quota"],
+  ),
+);
+
+test("full volumes: a snapshot that found no room is replaced when a grown store has shrunk", options, () =>
+  simulate(
+    async ({ round, user, all, leader, followers: [small = assert.fail(), other = assert.fail()] }) => {
+      const infrastructure = infrastructureOf(round.testbed);
+      const smallId = infrastructure.memberOf(small)?.id ?? assert.fail();
+      await small.stop("kill");
+      infrastructure.resizeVolume(small, volumeBytes / 2);
+      for (let key = 0; key < 28; key++) await user.put(`fill/early/${key}`, 8192, leader);
+      // Without room, the leader compacts its log beyond the absent member's last entry.
+      await whileFilled(round, [leader, other], { appetite: "sudden", leftBytes: 64 * 1024 }, () =>
+        round.sleep(3000),
+      );
+      small.start();
+      await round.sleep(5000);
+      assert.equal(infrastructure.memberOf(leader)?.diskSpace.levels.of(smallId), "short");
+      while ((await user.put(`fill/${round.nowMs}`, 8192, leader)).kind === "ok");
+      await user.compact(await user.deleteFill(leader), leader);
+      await user.expectWrites("XF5", all);
+    },
+  ),
+);

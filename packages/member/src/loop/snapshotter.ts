@@ -94,10 +94,7 @@ export class Snapshotter {
     this.loop = loop;
     this.around = around;
     this.retries = new SnapshotRetries(loop);
-    const stateBytes = (): number => {
-      const state = around.stateVolume();
-      return state === null ? 0 : state.fileBytes() - state.reusableBytes();
-    };
+    const stateBytes = (): number => around.stateVolume()?.inUseBytes() ?? 0;
     this.views = new SnapshotViews(loop, (index) => this.retention.isBeingSent(index), stateBytes);
     const waitsForRoom = (peer: NodeId): boolean => this.retries.isDelayed(peer) || around.waitsForRoom(peer);
     this.retention = new LogRetention(loop, { ...around, waitsForRoom }, () => this.views.preparedIndex);

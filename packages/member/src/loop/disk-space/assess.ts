@@ -46,14 +46,17 @@ export function assess(sizes: Sizes, previousLevel: SpaceLevel) {
   // The log cannot use the database's free pages, so it is compacted while it has room for the writes in flight.
   const roomBytes = roomAfter(pendingBytes(sizes), Math.min(reserveBytes, sizes.removableBytes));
   let level = previousLevel;
-  if (sizes.isAwaited) level = "full";
   // The margin keeps the level from changing with every write.
-  else if (roomBytes >= (level === "full" ? reserveBytes / 8 : 0)) level = "enough";
+  const hasRoom = roomBytes >= (level === "full" ? reserveBytes / 8 : 0);
+  if (sizes.isAwaited) level = "full";
+  else if (hasRoom) level = "enough";
   else if (roomBytes < 0 && level === "enough") level = "short";
   return {
     level,
     /** What can be written before only the reserve is left; negative beyond that. */
     roomBytes,
+    /** Whether the room suffices for the level `enough`. Until then, the member must keep shrinking. */
+    hasRoom,
     isAmple: roomBytes > ampleBytes,
     /** Whether the files leave no room even without the pending entries. */
     isExhausted: roomAfter(0, 0) < 0,

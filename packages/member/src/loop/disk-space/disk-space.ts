@@ -15,6 +15,8 @@ export type StateVolume = {
   readonly volume: Volume;
   /** The size of the file, with its free pages. */
   fileBytes(): number;
+  /** The size of its pages in use. */
+  inUseBytes(): number;
   /** The free pages of the file that a commit can be expected to use, in bytes. */
   reusableBytes(): number;
   /** Discards the history that the settings allow to discard. Never rejects. */
@@ -146,8 +148,7 @@ export class DiskSpace {
 
   /** Frees space step by step, until `hasEnough`. Resolves to true if every step has run and no more can be freed. Never rejects. */
   shrink(
-    hasEnough = (): boolean =>
-      this.update().roomBytes >= 0 && !this.volumes.some((one) => one.isAtHiddenLimit),
+    hasEnough = (): boolean => this.update().hasRoom && !this.volumes.some((one) => one.isAtHiddenLimit),
   ): Promise<boolean> {
     this.shrinking ??= this.shrinkOnce(hasEnough).finally(() => (this.shrinking = null));
     return this.shrinking;
