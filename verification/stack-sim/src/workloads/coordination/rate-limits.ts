@@ -125,6 +125,27 @@ export class RateLimitUsers implements PrimitiveUsers {
         .reduce((sum, { version }) => sum + version, 0);
       if (writes > writesMax) round.fail("XP15", `${id} was written ${writes} times for a limit of ${limit}`);
     }
+    await this.checkBatches(round.random.pick(replicas));
+  }
+
+  /** A lone caller's batches double up to `batchSize`. Faults and other replicas leave the bursts too much slack to show that. */
+  private async checkBatches(replica: Replica): Promise<void> {
+    const { round } = this;
+    const { client, connections } = replica;
+    const [requests, batchSize] = [40, 10];
+    const limiter = client.rateLimit("steady", { limit: 1000, windowMs: 365 * 86_400_000, batchSize });
+    const { failedRefills } = connections;
+    for (let count = 0; count < requests; count++)
+      if ((await replica.attempt("rate limit", limiter.consume("lone"), ["busy"])).kind !== "ok") return;
+    const stored = await round.insist(() => client.getAll(`${round.prefix}rate-limit/steady/`));
+    if (connections.failedRefills !== failedRefills) return;
+    for (const count of stored.filter((one) => one.keyText().includes("/lone/"))) {
+      round.mark("batches checked");
+      if (Number(count.text()) >= requests + batchSize)
+        round.fail("XP14", `${requests} requests took ${count.text()} credits in batches of ${batchSize}`);
+      if (count.version > requests / batchSize + Math.log2(batchSize) + 2)
+        round.fail("XP15", `${requests} requests took ${count.version} writes in batches of ${batchSize}`);
+    }
   }
 
   private usageOf(key: string, wallMs: number): Usage {
