@@ -5,6 +5,7 @@
 import type { Member } from "@quorate/etcd-api";
 import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Outcome } from "../../run/round.ts";
+import { quorumWaitMs } from "../../workloads/keys/restart-reads.ts";
 import { missingKeyText } from "../encryption/secrets.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { listenAt, memberOn, readMembership, removedExit, retire, startJoiner } from "../provisioning.ts";
@@ -77,9 +78,20 @@ export function hasBeenAdded({ round }: OperatorSession, machine: ServerMachine)
 /** Starts an added member, and reads from it until it serves: its first response must already have the cluster's data. */
 export async function join(session: OperatorSession, machine: ServerMachine): Promise<void> {
   const { round, client } = session;
+  const { revision } = await round.insist(() => client.range({ key: operatorKey }));
   await startJoiner(round, machine, await readMembership(round, client));
+  const startMs = round.nowMs;
+  // The member itself holds reads back until it has applied its addition, so only its status shows a server that has opened early.
+  const checkStatus = async (): Promise<void> => {
+    const served = (await session.status(machine))?.header?.revision ?? revision;
+    if (served < revision && round.nowMs < startMs + quorumWaitMs)
+      round.fail("XM6", `the new member ${machine.name} serves at revision ${served}, before ${revision}`);
+  };
   for (let delayMs = 5; ; delayMs = Math.min(1.5 * delayMs, 300)) {
-    const outcome = await round.attempt(client.get(operatorKey, { ...onlyAt(machine), serializable: true }));
+    const [outcome] = await Promise.all([
+      round.attempt(client.get(operatorKey, { ...onlyAt(machine), serializable: true })),
+      checkStatus(),
+    ]);
     if (outcome.kind === "ok") {
       if (outcome.value === null)
         round.fail("XM6", `the new member ${machine.name} does not have ${operatorKey}`);

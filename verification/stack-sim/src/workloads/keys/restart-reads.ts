@@ -16,7 +16,7 @@ import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 
 /** A member that finds no leader serves its own log after ten election timeouts, of 300 ms by default. That log may be behind. */
-const quorumWaitMs = 2800;
+export const quorumWaitMs = 2800;
 const once = { once: true, timeoutMs: 1000 };
 
 export const restartReadsWorkload: Workload = {
