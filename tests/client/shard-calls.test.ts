@@ -172,6 +172,24 @@ simulatedTest(
   },
 );
 
+for (const [title, otherKeyMs, expected] of [
+  ["leaves the calls of other objects to the successor", 0, "abbbbb"],
+  ["gives a call that it has admitted five seconds of its own", 4_500, "aaabbb"],
+] as const)
+  simulatedTest(`a drain ${title}`, async (rig) => {
+    const { start, caller, errors, wait } = await setUpRooms(rig);
+    const [a, { rooms, client }] = [await start("a"), await caller()];
+    const sibling =
+      keysUpTo(20_000).find((key) => shardOf("hash", key) === shardOf("hash", "x")) ?? assert.fail();
+    const users = client.shards("users", () => ({ save: () => rooms.call("x", "work", 1_800) }));
+    await Promise.all([users.call("k0", "save"), start("b", { settleMs: 600_000 })]);
+    const other = rooms.call(sibling, "work", otherKeyMs);
+    const calls = Promise.all(keysUpTo(6).map((user) => users.call(user, "save")));
+    await wait(50);
+    await a.close();
+    assert.deepEqual([(await calls).join(""), await other, errors], [expected, "a", []]);
+  });
+
 simulatedTest(
   "a canceled call aborts its method, one that waits is refused, and the 1,001st is rejected at once",
   async (rig) => {
@@ -415,6 +433,18 @@ simulatedTest(
     assert.equal(dataBudget.roomBytes, 100_000);
   },
 );
+
+simulatedTest("unread items leave most of the memory budget to maps and machines", async (rig) => {
+  const { start, caller, wait } = await setUpRooms(rig);
+  await start("a");
+  const { rooms, client } = await caller();
+  const { dataBudget } = Client.coordinatorOf(client);
+  Object.assign(dataBudget["pool"], { limitBytes: 2 ** 20 });
+  const streams = keysUpTo(20).map(() => rooms.stream("x", "count"));
+  for (const stream of streams) await stream.next().then(() => wait(100));
+  await (await client.map("settings")).set("text", "x".repeat(100_000));
+  assert.equal(await outcomeOf(Array.fromAsync(streams[19] ?? [])), "busy unknown");
+});
 
 simulatedTest(
   "a key that was just added to the map can be called from a process without the list",

@@ -17,6 +17,8 @@ export type Room = {
   fail(): void;
   /** Takes so many milliseconds, whatever its signal says. */
   linger(ms: number): Promise<void>;
+  /** Takes so many milliseconds, fails if its signal was aborted meanwhile, and returns its replica. */
+  work(ms: number, context: Context): Promise<string>;
   untilAborted(_: undefined, context: Context): Promise<void>;
   /** Calls another key after a delay. */
   relay(input: { afterMs: number; key: string }): Promise<string>;
@@ -60,6 +62,11 @@ export async function setUpRooms(rig: SimulatedRig) {
           throw Object.assign(new RangeError("too loud"), { decibels: 120 });
         },
         linger: (ms) => wait(ms),
+        async work(ms, { signal }) {
+          await wait(ms);
+          signal.throwIfAborted();
+          return replica;
+        },
         async untilAborted(_, { signal }) {
           events.push(`${key} waits`);
           await aborted(signal);

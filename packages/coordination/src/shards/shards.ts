@@ -8,7 +8,7 @@ import { ClientError, closedError } from "@quorate/etcd-client/error";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { messageOf, stoppedError } from "../errors.ts";
 import { checkStopTimeout } from "../shutdown.ts";
-import { readStream } from "./calls/read-stream.ts";
+import { readStream, UnreadItems } from "./calls/read-stream.ts";
 import type { ShardCallOptions } from "./calls/shard-caller.ts";
 import { decodeValue, encodeValue } from "./exchange.ts";
 import type { Host, ShardHold } from "./holder/host.ts";
@@ -234,7 +234,7 @@ export class Shards<Methods> implements AsyncDisposable {
    * Reads the items of an async generator of a key's object. The generator runs beside the key's calls, at most 64 KiB ahead of its reader. It
    * starts with the iteration. If `input` is a function, the stream resumes after a move or a broken link, with the input that the function
    * returns when every earlier item has been read. Any other stream then throws `lost`.
-   * @throws ClientError as `call` does, and `busy` if the unread items of all streams have filled the memory budget
+   * @throws ClientError as `call` does, and `busy` if the unread items of all streams have filled their share of the memory budget
    */
   stream<Name extends Names<Methods, true>>(
     key: string,
@@ -250,7 +250,7 @@ export class Shards<Methods> implements AsyncDisposable {
     return this.coordinator.shutdown.waits.stream(options.signal, (signal) =>
       readStream(
         this.group.caller,
-        this.coordinator.dataBudget,
+        this.coordinator.share("unread items", () => new UnreadItems(this.coordinator.dataBudget)),
         { key, method, options: { ...options, signal } },
         given,
       ),

@@ -13,10 +13,33 @@ type Arrival = Parameters<Receiver>[0];
 
 const unread = new ClientError("canceled", "the stream is no longer read");
 
+/** Of the client's memory budget. */
+const budgetShare = 1 / 4;
+
+/** The memory of the items that one client's readers have not taken. A reader may be anybody's socket, so they must not crowd out data. */
+export class UnreadItems {
+  private readonly budget: HeapBudget;
+  private bytes = 0;
+
+  constructor(budget: HeapBudget) {
+    this.budget = budget;
+  }
+
+  hasRoom(bytes: number): boolean {
+    return this.bytes + bytes <= budgetShare * this.budget.limitBytes && this.budget.hasRoom(bytes);
+  }
+
+  /** A negative number gives bytes back. */
+  add(bytes: number): void {
+    this.bytes += bytes;
+    this.budget.add(bytes);
+  }
+}
+
 /** Yields a stream's items. `input` is its value, encoded, or the function that returns it. Throws ClientError, and what that function throws. */
 export async function* readStream(
   caller: ShardCaller,
-  budget: HeapBudget,
+  budget: UnreadItems,
   request: Omit<Outgoing, "input" | "isStream">,
   input: Uint8Array | (() => unknown),
 ): AsyncGenerator<unknown, void, undefined> {

@@ -3,7 +3,8 @@
  *
  * A drain queues new calls, lets running ones finish, stops the objects and disposes of them, and then refuses the queue. A method or a
  * disposal may await a call into its own shard, so after each second the drain admits such nested calls, which may open an object again.
- * After five seconds it aborts the signals anyway.
+ * They begin only while it waits for another key. After five seconds it aborts the signals, unless only admitted calls are still running,
+ * which have five seconds each.
  */
 
 import { type Cancellation, onAbort } from "@quorate/etcd-client/abort";
@@ -43,6 +44,8 @@ export class HeldShard implements ShardState {
   private readonly events: ShardEvents;
   private readonly objects = new Map<string, KeyObject>();
   private isLost = false;
+  /** Whether a drain has lasted five seconds. */
+  private isOverdue = false;
   /** Cancels the timer of a drain; null without one. */
   private cancelTimer: (() => void) | null = null;
   private readonly forgetLease: () => void;
@@ -110,7 +113,8 @@ export class HeldShard implements ShardState {
     this.isServing = false;
     const wait = (waitedMs: number): void => {
       this.cancelTimer = clock.setTimer(() => {
-        if (waitedMs + admitAfterMs >= patienceMs) {
+        this.isOverdue = waitedMs + admitAfterMs >= patienceMs;
+        if (this.isOverdue && !this.awaitsOnlyCallsSince(clock.now() - patienceMs)) {
           this.close(this.movedError());
           return this.events.onBlocked(this);
         }
@@ -148,8 +152,21 @@ export class HeldShard implements ShardState {
     };
   }
 
+  admits(object: KeyObject): boolean {
+    return (
+      !this.isOverdue && this.awaited.findLast((other) => other !== object && other.isAwaited) !== undefined
+    );
+  }
+
   forget(key: string): void {
     this.objects.delete(key);
+  }
+
+  /** Whether the drain waits only for calls that it has admitted after that time, or for the disposals that follow them. */
+  private awaitsOnlyCallsSince(atMs: number): boolean {
+    return [...this.objects.values()].every(
+      ({ isAwaited, admittedAtMs }) => !isAwaited || admittedAtMs > atMs,
+    );
   }
 
   private objectOf(key: string): KeyObject {

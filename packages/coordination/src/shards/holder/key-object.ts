@@ -23,6 +23,8 @@ export type ShardState = {
   /** False once only admitted calls may begin. */
   readonly isServing: boolean;
   readonly isExclusive: () => boolean;
+  /** Whether a drain lets this key begin an admitted call. */
+  admits(object: KeyObject): boolean;
   /** The hold of one object, whose signal `life` aborts. */
   holdFor(key: string, life: Cancellation): ShardHold;
   /** Called when a key is no longer awaited. */
@@ -42,6 +44,8 @@ export class KeyObject {
   list: LinkedList<Evictable> | null = null;
   previous: Evictable | null = null;
   next: Evictable | null = null;
+  /** When its latest admitted call began. */
+  admittedAtMs = Number.NEGATIVE_INFINITY;
   private readonly host: Host;
   private readonly shard: ShardState;
   /** Its own, so that a close that this key's code awaits still waits for the other keys. */
@@ -157,7 +161,7 @@ export class KeyObject {
 
   private get nextCall(): Invocation | undefined {
     const call = this.queue.first ?? undefined;
-    return this.shard.isServing || call?.isAdmitted === true ? call : undefined;
+    return this.shard.isServing || (call?.isAdmitted === true && this.shard.admits(this)) ? call : undefined;
   }
 
   private get isWanted(): boolean {
@@ -256,6 +260,7 @@ export class KeyObject {
     ) {
       this.queue.delete(call);
       this.running = call;
+      if (call.isAdmitted) this.admittedAtMs = host.coordinator.clock.now();
       const iterator = await runMethod(object, call);
       this.running = null;
       if (iterator !== null) this.addStream(object, call, iterator);
