@@ -147,7 +147,12 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     const application: SimulatedApplication = {
       ...{ name, ip, host, clock, gate, machineClock, disk, directory: "home", reservePort: () => ++port },
       clientSeams: ({ keepaliveTimeMs = 10_000, keepaliveTimeoutMs = 5000 }) => ({
-        clock,
+        clock: {
+          now: () => clock.now(),
+          setTimer: (callback, delayMs) => clock.setTimer(callback, delayMs),
+          defer: (callback) => clock.defer(callback),
+          wallNow: host.wallNow,
+        },
         random: () => random.next() / 2 ** 32,
         dial: (url) =>
           pauses.observe(
