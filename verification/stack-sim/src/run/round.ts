@@ -189,8 +189,14 @@ export class Round {
     return this.state.reissuesRevisions;
   }
 
+  /** Whether an operator has begun a rescue or a restore, in any round. Even a new counter then gives no number until it is raised. */
+  get countersNeedRaise(): boolean {
+    return this.context.memory.has("recovered by an operator");
+  }
+
   /** Declares that acknowledged writes may be lost from now on. */
-  declareRollback({ reissuesRevisions = false } = {}): void {
+  declareRollback({ reissuesRevisions = false, isByOperator = false } = {}): void {
+    if (isByOperator) this.context.memory.set("recovered by an operator", true);
     this.state.reissuesRevisions ||= reissuesRevisions;
     this.state.rolledBackAtMs ??= this.nowMs;
   }

@@ -139,7 +139,7 @@ class RestoredCluster {
       confirmed = Math.max(revision, await round.insist(() => client.maintenance.waitForArchive(revision)));
       await round.sleep(random.below(random.pick([1, round.activeMs / 2])));
     }
-    round.declareRollback();
+    round.declareRollback({ isByOperator: true });
     const terms = round.enabledMachines.map((one) => infrastructureOf(testbed).memberOf(one)?.term ?? 0);
     await Promise.all(
       round.enabledMachines.map((one) => one.stop(random.pick(["kill", "kill", "gracefully"] as const))),

@@ -83,7 +83,7 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
 
   // The survivor must at least have the users and the membership.
   await readMembership(round, round.client(application, "root", { endpoints: [survivor.clientUrl] }));
-  round.declareRollback({ reissuesRevisions: bump === 0 });
+  round.declareRollback({ reissuesRevisions: bump === 0, isByOperator: true });
   await reserveId(round, round.client(application, "root"));
   await provideAllKeys(round);
   const map = await openSurvivingMap(round, application, label);

@@ -11,9 +11,11 @@ export class CounterUsers implements PrimitiveUsers {
   private readonly totals: Readonly<Record<"even" | "odd", AdditionLedger>>;
   /** The replica that got each number. */
   private readonly numbers = new Map<number, string>();
+  private needsRaise: boolean;
 
   constructor(round: Round) {
     this.round = round;
+    this.needsRaise = round.countersNeedRaise;
     this.totals = {
       even: new AdditionLedger(round, 'the counter "even"', "XP12"),
       odd: new AdditionLedger(round, 'the counter "odd"', "XP12"),
@@ -36,6 +38,10 @@ export class CounterUsers implements PrimitiveUsers {
       await this.totals[name].add(amount, () => replica.attempt("counter", counter.add(amount), ["busy"]));
     };
     const next = async (): Promise<void> => {
+      if (this.needsRaise) {
+        if ((await replica.attempt("counter", ids.raise(0), ["busy"])).kind !== "ok") return;
+        this.needsRaise = false;
+      }
       const outcome = await replica.attempt("counter", ids.next({ batchSize: random.between(1, 6) }), [
         "busy",
       ]);
