@@ -40,17 +40,17 @@ export type Hold = {
 /** A hold, and the function that aborts its signal. */
 export type OwnedHold = { readonly hold: Hold; readonly end: (reason: ClientError) => void };
 
-/** Creates the hold that `key` represents. It is lost when `ended` is aborted, by default with the lease. */
+/** Creates the hold that `key` represents. It is lost when `ended` is aborted, by default with the lease; with null, only by `end`. */
 export function createHold(
   subject: string,
   key: Bytes,
   fencingToken: number,
   lease: Lease,
-  ended = lease.signal,
+  ended: AbortSignal | null = lease.signal,
 ): OwnedHold {
   const controller = new AbortController();
   const { signal } = controller;
-  const forget = onAbort(ended, () => controller.abort(lostError(subject, ended.reason)));
+  const forget = ended && onAbort(ended, () => controller.abort(lostError(subject, ended.reason)));
   const hold: Hold = {
     signal,
     fencingToken,
@@ -62,7 +62,7 @@ export function createHold(
     },
   };
   const end = (reason: ClientError): void => {
-    forget();
+    forget?.();
     controller.abort(reason);
   };
   return { hold, end };

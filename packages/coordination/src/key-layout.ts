@@ -50,7 +50,7 @@ export function completePrefix(prefix: string): string {
 
 /** A slash in a name would put its keys inside those of another name. */
 export function escapeName(name: string): string {
-  return name.replaceAll("%", "%25").replaceAll("/", "%2F");
+  return /[%/]/.test(name) ? name.replaceAll("%", "%25").replaceAll("/", "%2F") : name;
 }
 
 /** Reverses {@link escapeName}. */

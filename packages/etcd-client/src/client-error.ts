@@ -147,6 +147,16 @@ export function closedError(): ClientError {
   return new ClientError("closed", "the client is closed");
 }
 
+/** The reason with which a release aborts a signal. It has no stack trace, which would be the most expensive part of a lock. @internal */
+export function releasedError(code: "closed" | "lease-lost", subject: string): ClientError {
+  const limit: unknown = Reflect.get(Error, "stackTraceLimit");
+  // Unlike an assignment, this does not throw if the intrinsics are frozen.
+  Reflect.set(Error, "stackTraceLimit", 0);
+  const error = new ClientError(code, `${subject} was released`);
+  Reflect.set(Error, "stackTraceLimit", limit);
+  return error;
+}
+
 /** Whether the error means that no majority of the cluster could be reached. */
 export function isUnreachable({ code }: ClientError): boolean {
   return code === "unavailable" || code === "no-leader" || code === "timeout" || code === "learner";

@@ -18,7 +18,7 @@ import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { nameLengthMax } from "../key-layout.ts";
 import { combinePermits, type MultiPermit, withFences } from "./multi-permit.ts";
-import { isTaken, type NameList, takeAll, type Wait } from "./name-list.ts";
+import { isTaken, type NameList, takeAll, takeOne, type Wait } from "./name-list.ts";
 import { deleteHolders, OwnerLock, readHolders } from "./owner-lock-calls.ts";
 import { type Permit, PermitSource } from "./permit.ts";
 import { runScoped, type Scope, type Taken } from "./scoped-work.ts";
@@ -81,7 +81,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   /** Use `client.mutex`. */
   constructor(coordinator: Coordinator, names: string | readonly string[], options: MutexOptions) {
     this.isList = Array.isArray(names);
-    this.names = Object.freeze(checkNames(this.isList ? (names as string[]) : [names as string]));
+    this.names = Object.freeze(this.isList ? checkNames(names as string[]) : [checkName(names as string)]);
     checkOptions("mutex", options, optionNames);
     const ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
     this.message = { kind: "mutex", names: this.names };
@@ -106,7 +106,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     if (hasOwner(options)) throw invalid("run cannot take a lock for an owner", "use acquire and release");
     checkOptions("run", options, waitNames);
     const wait = this.beginWait(options);
-    return runScoped(
+    return await runScoped(
       this.list.coordinator.shutdown,
       this.list.subject,
       this.message,
@@ -200,9 +200,12 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     return (this.isList ? withFences({}, this.names, fences) : fences[0]) as unknown as OwnedLock<Held>;
   }
 
-  private async take(wait: Wait, scope: Scope | null): Promise<Taken<Held>> {
-    const all = await takeAll(this.list, wait, scope);
-    return (this.isList ? combinePermits(this.names, all) : all[0]) as Taken<Held>;
+  private take(wait: Wait, scope: Scope | null): Promise<Taken<Held>> {
+    const { list, names } = this;
+    const taken = this.isList
+      ? takeAll(list, wait, scope).then((all) => combinePermits(names, all))
+      : takeOne(list, wait, scope);
+    return taken as Promise<Taken<Held>>;
   }
 
   private beginWait({ waitMs = Number.POSITIVE_INFINITY, signal }: MutexAcquireOptions): Wait {
@@ -219,7 +222,11 @@ function checkNames(names: readonly string[]): string[] {
       unique.length === 0 ? "pass at least one" : "lock one name that stands for the whole group";
     throw invalid(`a mutex takes 1 to ${namesMax} names, not ${unique.length}`, remedy);
   }
-  return unique.map((name) => checkText("the name of a mutex", name, nameLengthMax)).sort();
+  return unique.map(checkName).sort();
+}
+
+function checkName(name: string): string {
+  return checkText("the name of a mutex", name, nameLengthMax);
 }
 
 function hasOwner(options: MutexAcquireOptions & Partial<OwnerOptions>): boolean {

@@ -34,6 +34,26 @@ export type Wait = {
 /** The first patience is between half of this and all of it: longer than a free name takes, and short for a nested lock. */
 const firstPatienceMs = 1_000;
 
+/** Resolves to the permit of a list's only name. Throws as `Mutex.acquire` does. */
+export async function takeOne(list: NameList, wait: Wait, scope: Scope | null): Promise<Taken<Permit>> {
+  try {
+    for (;;) {
+      const taken = await (list.sources[0] as PermitSource).take(
+        optionsOf(leftMs(list, wait), wait.signal),
+        scope,
+      );
+      if (lossOf(taken.permit) === null) return taken;
+      await taken.permit.release();
+    }
+  } catch (error) {
+    throw isTaken(error) ? refusal(list, wait) : error;
+  }
+}
+
+function optionsOf(waitMs: number, signal: AbortSignal | undefined): AcquireOptions {
+  return signal ? { waitMs, signal } : { waitMs };
+}
+
 /** Resolves to a permit for each name. Throws as `Mutex.acquire` does, and then holds none. */
 export async function takeAll(list: NameList, wait: Wait, scope: Scope | null): Promise<Taken<Permit>[]> {
   const names = new TakenNames(list, wait, scope);
@@ -84,8 +104,7 @@ export class TakenNames {
     const { list, wait } = this;
     const isInOrder = [...this.taken.keys()].every((other) => other < at);
     const waitMs = isInOrder ? leftMs(list, wait) : 0;
-    const signal = forOwner?.signal ?? wait.signal;
-    const options: AcquireOptions = { waitMs, ...(signal && { signal }) };
+    const options = optionsOf(waitMs, forOwner?.signal ?? wait.signal);
     const endPatience = waitMs > 0 && this.taken.size > 0 ? this.beginPatience() : null;
     try {
       this.taken.set(at, await (list.sources[at] as PermitSource).take(options, this.scope, forOwner?.owner));

@@ -5,7 +5,7 @@
 import { Cancellation, onAbort } from "@quorate/etcd-client/abort";
 import { checkInteger, checkOptions, checkSignal, type Rules } from "@quorate/etcd-client/arguments";
 import { canceledError } from "@quorate/etcd-client/endpoint";
-import { ClientError, closedError } from "@quorate/etcd-client/error";
+import { type ClientError, closedError, releasedError } from "@quorate/etcd-client/error";
 import { range } from "@quorate/etcd-client/kv";
 import type { WaitQueue } from "@quorate/etcd-client/open-waits";
 import type { QueueKey } from "@quorate/etcd-client/queue-key";
@@ -158,10 +158,11 @@ export class PermitSource implements WaitQueue {
   private permitOf(queueKey: QueueKey, weight: number, closing: Cancellation, finish: () => void): Permit {
     const { key, createRevision, lease } = queueKey;
     const subject = `a permit of ${this.subject}`;
-    const { hold, end } = createHold(subject, key, createRevision, lease);
+    const { hold, end } = createHold(subject, key, createRevision, lease, null);
+    const { signal, fencingToken, held, throwIfLost } = hold;
     let releasing: Promise<void> | null = null;
     const release = (): Promise<void> => {
-      end(new ClientError("closed", `${subject} was released`));
+      if (!signal.aborted) end(releasedError("closed", subject));
       releasing ??= queueKey.withdraw(false).then(finish);
       return releasing;
     };
@@ -173,6 +174,6 @@ export class PermitSource implements WaitQueue {
     const onClose = (): void => end(closedError());
     if (closing.reason === null) closing.listener = onClose;
     else onClose();
-    return { ...hold, weight, release, [Symbol.asyncDispose]: release };
+    return { signal, fencingToken, held, throwIfLost, weight, release, [Symbol.asyncDispose]: release };
   }
 }

@@ -5,7 +5,7 @@
 import { type ClientError, lossWithCause, toClientError } from "@quorate/etcd-client/error";
 import type { WorkHold } from "@quorate/etcd-client/running-work";
 import { type LockMessage, trace } from "@quorate/foundation/operation-trace";
-import type { Shutdown } from "../shutdown.ts";
+import type { Shutdown, Task } from "../shutdown.ts";
 
 /** Marks a permit that is released when its work ends. A closing client leaves that to the work. */
 export type Scope = "scoped";
@@ -22,49 +22,47 @@ export type Taken<Held extends Releasable> = {
   readonly lateLoss: () => ClientError | null;
 };
 
-/**
- * Makes the client's close wait for `action`, which takes a hold, passes its work to `call`, and releases the hold. Throws ClientError
- * `closed`, `busy`, and what `action` throws.
- */
-export async function delayClose<Result>(
+/** Makes the client's close wait until `end` is called. Pass `task` to `RunningWork.call`. Throws ClientError `closed`, `busy`. */
+export function delayClose(
   shutdown: Shutdown,
   subject: string,
-  action: (
-    call: <Value>(hold: WorkHold, work: () => Value | Promise<Value>) => Promise<Value>,
-  ) => Promise<Result>,
-): Promise<Result> {
+): { readonly task: Task; readonly end: () => void } {
   const ended = Promise.withResolvers<void>();
   const task = { subject, stop: () => ended.promise };
   const remove = shutdown.add("work", task);
-  try {
-    return await action((hold, work) => shutdown.work.call("scoped", task, hold, work));
-  } finally {
+  const end = (): void => {
     remove();
     ended.resolve();
-  }
+  };
+  return { task, end };
 }
 
 /** Takes a permit and runs the work. Throws ClientError `lost` if the permit was lost, and otherwise what `take` or `work` throws. */
-export function runScoped<Held extends Releasable, Result>(
+export async function runScoped<Held extends Releasable, Result>(
   shutdown: Shutdown,
   subject: string,
   message: LockMessage,
   take: (scope: Scope) => Promise<Taken<Held>>,
   work: (permit: Held) => Result | Promise<Result>,
 ): Promise<Result> {
-  return delayClose(shutdown, subject, async (call) => {
+  const { task, end } = delayClose(shutdown, subject);
+  try {
     const taken = await trace("wait", message, () => take("scoped"));
-    return trace("hold", message, () => runAndRelease(taken, (permit) => call(permit, () => work(permit))));
-  });
+    const { permit } = taken;
+    const call = (): Promise<Result> => shutdown.work.call("scoped", task, permit, () => work(permit));
+    return await trace("hold", message, () => runAndRelease(taken, call));
+  } finally {
+    end();
+  }
 }
 
 async function runAndRelease<Held extends Releasable, Result>(
   { permit, lateLoss }: Taken<Held>,
-  work: (permit: Held) => Promise<Result>,
+  work: () => Promise<Result>,
 ): Promise<Result> {
   let outcome: { readonly result: Result } | { readonly thrown: unknown };
   try {
-    outcome = { result: await work(permit) };
+    outcome = { result: await work() };
   } catch (thrown) {
     outcome = { thrown };
   }

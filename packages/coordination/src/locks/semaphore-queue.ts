@@ -12,10 +12,10 @@ import { closedError } from "@quorate/etcd-client/error";
 import { LocalQueue } from "@quorate/etcd-client/local-queue";
 import { op } from "@quorate/etcd-client/operation";
 import type { Limits, Recipe } from "@quorate/etcd-client/place";
-import { goneError, QueueKey, watchAfterMs } from "@quorate/etcd-client/queue-key";
+import { goneError, QueueKey } from "@quorate/etcd-client/queue-key";
 import { toBytes } from "@quorate/etcd-client/selection";
 import { ShortLivedMap } from "@quorate/etcd-client/short-lived";
-import { beginTxn, compare } from "@quorate/etcd-client/txn";
+import { beginTxn, compare, Txn } from "@quorate/etcd-client/txn";
 import type { Coordinator } from "../coordinator.ts";
 import { hasRoom, readRequest, readRequests } from "../key-layout.ts";
 import { Mirror } from "../mirror.ts";
@@ -53,10 +53,10 @@ export class SemaphoreQueue {
 
   /** Finds or creates a queue. Add a task at once, because an empty queue may be replaced. */
   static open(coordinator: Coordinator, prefix: string): SemaphoreQueue {
-    const byPrefix = queues.get(coordinator) ?? new ShortLivedMap<string, SemaphoreQueue>();
-    const queue = byPrefix.get(prefix) ?? new SemaphoreQueue(coordinator, prefix);
-    queues.set(coordinator, byPrefix);
-    byPrefix.set(prefix, queue);
+    let byPrefix = queues.get(coordinator);
+    if (byPrefix === undefined) queues.set(coordinator, (byPrefix = new ShortLivedMap()));
+    let queue = byPrefix.get(prefix);
+    if (queue === undefined) byPrefix.set(prefix, (queue = new SemaphoreQueue(coordinator, prefix)));
     return queue;
   }
 
@@ -106,14 +106,13 @@ export class SemaphoreQueue {
 
   /** Reports the loss of a granted key when it is deleted, from `watchAfterMs` on and until the signal is aborted. */
   watchSoon(key: QueueKey, signal: AbortSignal): void {
-    const start = (): void => {
-      forget();
+    key.whenLasting(() => {
+      if (signal.aborted) return;
       // Only an embedded member's watch needs no probes; see `trustsWatch`.
       const isAlone = this.openMirror === null && this.local.places === 1 && !this.local.hasWaiters;
       if (isAlone && this.coordinator.caller.settings.isEmbedded === true) this.watchAlone(key, signal);
       else void this.watch(key, signal);
-    };
-    const forget = onAbort(signal, this.coordinator.clock.setTimer(start, watchAfterMs));
+    });
   }
 
   /** A lone holder needs no copy of the queue, which would take a third of its memory. If the watch fails, the mirror takes over. */
@@ -199,12 +198,14 @@ export class SemaphoreQueue {
     const mark = kind === "semaphore" && limit === 1 ? kind : undefined;
     const requestedAt = this.coordinator.wallMs();
     const value = JSON.stringify({ replica, weight, limit, owner, kind: mark, requestedAt });
-    const txn = beginTxn(caller)
-      .if(compare.missing(key))
-      .do(read, op.put(key, value, { lease }))
-      .else(read);
-    const hadRoom = compare.createRevision({ prefix }).lessThan(this.roomAt + 1);
-    for (let next = !isLong && isTry ? txn.if(hadRoom) : txn; ; next = txn) {
+    const txn = new Txn(
+      caller,
+      [compare.missing(key)],
+      [read, op.put(key, value, { lease })] as const,
+      [read] as const,
+    );
+    const hadRoom = isTry && !isLong ? compare.createRevision({ prefix }).lessThan(this.roomAt + 1) : null;
+    for (let next = hadRoom === null ? txn : txn.if(hadRoom); ; next = txn) {
       const result = await queueKey.commit(next, limits);
       const { keyValues } = result.results[0];
       const own = keyValues.find((keyValue) => Buffer.compare(keyValue.key, key) === 0);

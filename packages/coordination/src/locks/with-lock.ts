@@ -29,20 +29,20 @@ export async function withLock<T>(
   checkFunction("the work of withLock", work);
   const message = lockMessage(name);
   const subject = `the lock "${message.names[0]}"`;
-  return delayClose(shutdown, subject, async (call) => {
-    const closing = new Cancellation();
-    const remove = shutdown.add("permits", { subject, stop: async () => closing.abort(closedError()) });
-    try {
-      const acquired = await trace("wait", message, () => acquireFirstPosition(deps, name, null, options));
-      closing.listener = () => acquired.interrupt(closedError());
-      if (closing.reason !== null) closing.listener(closing.reason);
-      return await trace("hold", message, () =>
-        runAndRelease(deps, acquired, (held) => call(held, () => work(held))),
-      );
-    } finally {
-      remove();
-    }
-  });
+  const { task, end } = delayClose(shutdown, subject);
+  const closing = new Cancellation();
+  let remove: (() => void) | null = null;
+  try {
+    remove = shutdown.add("permits", { subject, stop: async () => closing.abort(closedError()) });
+    const acquired = await trace("wait", message, () => acquireFirstPosition(deps, name, null, options));
+    closing.listener = () => acquired.interrupt(closedError());
+    if (closing.reason !== null) closing.listener(closing.reason);
+    const call = (held: Lock): Promise<T> => shutdown.work.call("scoped", task, held, () => work(held));
+    return await trace("hold", message, () => runAndRelease(deps, acquired, call));
+  } finally {
+    remove?.();
+    end();
+  }
 }
 
 async function runAndRelease<T>(

@@ -33,6 +33,8 @@ export class Balancer {
    * if all are suspect, the one that has been so longest. Endpoints in `tried` come last.
    */
   pick(tried: ReadonlySet<Endpoint> = none): Endpoint {
+    const preferred = this.at(this.preferredIndex);
+    if (preferred.failures === 0 && tried.size === 0) return preferred;
     const nowMs = this.settings.clock.now();
     const count = this.endpoints.length;
     let best = this.preferredIndex;

@@ -193,16 +193,17 @@ export class Caller {
       const waitMs = this.leftMs(plan) / 2;
       if (this.leasedWrites.has(id)) await this.leasedWrites.ended(id, clock, waitMs, options.signal);
     }
-    const tried = new Set<Endpoint>();
+    let tried: Set<Endpoint> | undefined;
     let renewals = 0;
     let wasUnknown = false;
     let earlier: ClientError | null = null;
     let noSpace: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
       const endpoint = plan.pinned ?? this.balancer.pick(tried);
-      tried.add(endpoint);
-      const token = { used: "" };
+      let token = "";
       try {
+        await endpoint.connection.ready(this.dialLimits(plan));
+        if (plan.withToken && this.tokens !== null) token = await this.tokenWithin(method, plan);
         const response = await this.attempt(method, request, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
@@ -217,12 +218,13 @@ export class Caller {
           !isRepeatable(method, request),
           plan.deadline.stalledMs(),
         );
+        tried = (tried ?? new Set<Endpoint>()).add(endpoint);
         options.onFailure?.(error);
         wasUnknown ||= error.outcome === "unknown";
         if (wasUnknown) options.onUnknown?.();
         if (this.mayRenew(error, plan, renewals)) {
           renewals += 1;
-          await this.refuseToken(token.used);
+          await this.refuseToken(token);
           continue;
         }
         this.judge(endpoint, error);
@@ -436,20 +438,18 @@ export class Caller {
       writtenRevisions.delete(Math.min(...writtenRevisions.keys()));
   }
 
-  private async attempt<Request extends object, Response extends object>(
+  private attempt<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     request: Request,
     message: Buffer,
     endpoint: Endpoint,
     plan: Plan,
-    token: { used: string },
+    token: string,
   ): Promise<Response> {
-    await endpoint.connection.ready(this.dialLimits(plan));
-    if (plan.withToken) token.used = await this.tokenWithin(method, plan);
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
-    const common = this.metadataFor(method, token.used, plan.requiresLeader);
+    const common = this.metadataFor(method, token, plan.requiresLeader);
     const metadata = plan.waitsForArchive ? { ...common, [archivedWriteMetadata]: "true" } : common;
     return method.path === leaseService.methods.leaseKeepAlive.path
       ? firstResponse(this.settings, endpoint, { method, request, metadata }, limits)
@@ -638,7 +638,8 @@ export class Caller {
 
 /** The metadata of every call. */
 export function callMetadata(token: string, requiresLeader: boolean): CallMetadata {
-  return { ...(token !== "" && { token }), ...(requiresLeader && { hasleader: "true" }) };
+  if (token === "") return requiresLeader ? { hasleader: "true" } : {};
+  return requiresLeader ? { token, hasleader: "true" } : { token };
 }
 
 /** A call is retried after a transient error, if the attempt had no effect or the request is idempotent. */

@@ -13,11 +13,13 @@ const stalledMs = 3000;
 /** Stands for the lease of a put that keeps whichever its key has. */
 const anyLease = 0n;
 
-const guardLeases = new WeakMap<Compare, bigint>();
+const guardLease = Symbol("guardLease");
+
+type Guard = Compare & { [guardLease]?: bigint };
 
 /** Records that a comparison fails once the lease is revoked, and returns it. */
-export function dependOnLease(guard: Compare, lease: bigint): Compare {
-  guardLeases.set(guard, lease);
+export function dependOnLease(guard: Guard, lease: bigint): Compare {
+  guard[guardLease] = lease;
   return guard;
 }
 
@@ -38,10 +40,15 @@ export class LeasedWrites {
 
   private addTxn({ compare, success, failure }: TxnRequest, write: Promise<unknown>): void {
     for (const each of compare) {
-      const lease = each.targetUnion?.case === "lease" ? each.targetUnion.value : guardLeases.get(each);
+      const lease = each.targetUnion?.case === "lease" ? each.targetUnion.value : (each as Guard)[guardLease];
       if (lease) this.add(lease, write);
     }
-    for (const { request } of [...success, ...failure]) {
+    this.addBranch(success, write);
+    this.addBranch(failure, write);
+  }
+
+  private addBranch(branch: TxnRequest["success"], write: Promise<unknown>): void {
+    for (const { request } of branch) {
       if (request?.case === "requestPut") this.addPut(request.value, write);
       else if (request?.case === "requestTxn") this.addTxn(request.value, write);
     }

@@ -10,12 +10,12 @@ export type LossCode = "lost" | "lease-lost";
 /** A plain property, because the condition may reach another copy of this package, and `structuredClone` drops symbols. */
 const lossCode = "quorateGuard";
 
-type Guard = Compare & { readonly [lossCode]?: LossCode };
+type Guard = Compare & { [lossCode]?: LossCode };
 
-/** Returns the condition as the proof of a hold. */
-export function asGuard(condition: Compare, code: LossCode): Compare {
-  const guard: Guard = { ...condition, [lossCode]: code };
-  return guard;
+/** Marks a new condition as the proof of a hold, and returns it. */
+export function asGuard(condition: Guard, code: LossCode): Compare {
+  condition[lossCode] = code;
+  return condition;
 }
 
 /** Returns undefined for a condition that proves no hold. */

@@ -202,8 +202,10 @@ export function rangeRequest(selection: Bytes | Selection, options: RangeOptions
   // Request no sorting for the default key order, so that the server can stop at the limit.
   const isDefault = (sortBy ?? "key") === "key" && order !== "descending";
   const sortOrder = order === "descending" ? SortOrder.DESCEND : SortOrder.ASCEND;
+  const { key, rangeEnd } = toWireRange(selection);
   return RangeRequest.create({
-    ...toWireRange(selection),
+    key,
+    rangeEnd,
     limit: options.limit ?? 0,
     revision: options.revision ?? 0,
     sortOrder: isDefault ? SortOrder.NONE : sortOrder,
@@ -234,7 +236,8 @@ export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRe
 
 /** The request of a deletion. */
 export function deleteRequest(selection: Bytes | Selection, options: DeleteOptions): DeleteRangeRequest {
-  return DeleteRangeRequest.create({ ...toWireRange(selection), prevKv: options.withPrevious ?? false });
+  const { key, rangeEnd } = toWireRange(selection);
+  return DeleteRangeRequest.create({ key, rangeEnd, prevKv: options.withPrevious ?? false });
 }
 
 /** Decodes the response to a read of one key. */

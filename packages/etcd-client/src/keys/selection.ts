@@ -70,13 +70,9 @@ export function checkSelection(method: string, selection: Bytes | Selection): vo
   const rules = selectionRules(selection);
   const mayBeEnd = ([name, value]: [string, unknown]): boolean =>
     !(name in rules) && typeof (value ?? false) !== "boolean";
-  const [other] = Object.entries(selection).find(mayBeEnd) ?? [];
-  if (
-    other !== undefined &&
-    method === "delete" &&
-    "from" in rules &&
-    (selection as { to?: Bytes }).to === undefined
-  )
+  const isEndless = method === "delete" && "from" in rules && (selection as { to?: Bytes }).to === undefined;
+  const other = isEndless ? Object.entries(selection).find(mayBeEnd)?.[0] : undefined;
+  if (other !== undefined)
     throw new ClientError(
       "invalid",
       `the selection of delete has the unknown property "${other}" and no end`,

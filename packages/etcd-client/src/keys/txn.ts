@@ -27,7 +27,7 @@ import { isReadOnly } from "../calls/repeatable.ts";
 import { ClientError } from "../client-error.ts";
 import { lossCodeOf } from "./guard.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
-import { type Bytes, keyId, type Selection, toBytes, toWireRange, withOwnBytes } from "./selection.ts";
+import { type Bytes, keyId, type Selection, toBytes, toWireRange } from "./selection.ts";
 
 type Operations = readonly Operation<unknown>[];
 
@@ -96,7 +96,7 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
     // Only this package's own calls have `onUnknown`.
     if (options !== archivedWrite && (options as InnerOptions | null)?.onUnknown === undefined)
       checkOptions("commit", options, callRules);
-    const [first] = this.compares;
+    const first = this.compares[0];
     if (first !== undefined && this.success.length + this.failure.length === 0) {
       // etcd evaluates a transaction without operations on the member's local state, which may be stale. One read prevents that.
       const read = op.range({ key: first.key }, { countOnly: true });
@@ -117,17 +117,17 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
       success: this.success.map(toRequestOp),
       failure: this.failure.map(toRequestOp),
     });
-    const guards = new Set(isReadOnly(own.failure) ? [] : this.compares.filter(lossCodeOf));
-    for (const { request } of [...this.success, ...this.failure])
-      if (request.case === "requestTxn" && fencedRequests.has(request.value))
-        for (const guard of request.value.compare) guards.add(guard);
-    const fence = [...guards];
-    if (fence.length === 0) return { request: own, fence };
+    const guards = isReadOnly(own.failure) ? [] : this.compares.filter(lossCodeOf);
+    addNestedGuards(guards, this.success);
+    addNestedGuards(guards, this.failure);
+    if (guards.length === 0) return { request: own, fence: guards };
+    const fence = [...new Set(guards)];
     const success = [{ request: { case: "requestTxn", value: own } } as const];
     return { request: TxnRequest.create({ compare: fence, success }), fence };
   }
 
-  private read(response: TxnResponse, [guard]: readonly Compare[]): TxnResult<Then, Else> {
+  private read(response: TxnResponse, fence: readonly Compare[]): TxnResult<Then, Else> {
+    const guard = fence[0];
     const { succeeded, responses } = guard === undefined ? response : insideFence(response, guard);
     const operations: Operations = succeeded ? this.success : this.failure;
     if (responses.length !== operations.length) {
@@ -140,6 +140,12 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
 }
 
 const fencedRequests = new WeakSet<TxnRequest>();
+
+function addNestedGuards(guards: Compare[], branch: Operations): void {
+  for (const { request } of branch)
+    if (request.case === "requestTxn" && fencedRequests.has(request.value))
+      guards.push(...request.value.compare);
+}
 
 /** No branch has run if a guard has failed, so no result could describe that. Throws ClientError. */
 function insideFence({ succeeded, responses }: TxnResponse, guard: Compare): TxnResponse {
@@ -192,15 +198,15 @@ export type Comparison<Operand> = {
 type Union<Operand> = (operand: Operand) => NonNullable<Compare["targetUnion"]>;
 
 function comparison<Operand>(
-  given: Bytes | Selection,
+  selection: Bytes | Selection,
   target: CompareTarget,
   union: Union<Operand>,
 ): Comparison<Operand> {
-  const selection = withOwnBytes(given);
+  const { key, rangeEnd } = toWireRange(selection);
   const make =
     (result: CompareResult) =>
     (operand: Operand): Compare =>
-      Compare.create({ ...toWireRange(selection), target, result, targetUnion: union(operand) });
+      Compare.create({ key, rangeEnd, target, result, targetUnion: union(operand) });
   return {
     equals: make(CompareResult.EQUAL),
     notEquals: make(CompareResult.NOT_EQUAL),

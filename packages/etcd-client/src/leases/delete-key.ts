@@ -6,7 +6,7 @@
 import type { Caller, InnerOptions } from "../calls/caller.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
-import { beginTxn, compare } from "../keys/txn.ts";
+import { compare, Txn } from "../keys/txn.ts";
 import type { Lease } from "./lease.ts";
 
 /** Deletes the key if it still has this create revision, and resolves to whether it had. Throws ClientError. */
@@ -16,11 +16,8 @@ export async function deleteKey(
   createRevision: number,
   options: InnerOptions,
 ): Promise<boolean> {
-  const { succeeded } = await beginTxn(caller)
-    .if(compare.createRevision(key).equals(createRevision))
-    .do(op.delete(key))
-    .commit({ ...options, repeatable: true });
-  return succeeded;
+  const txn = new Txn(caller, [compare.createRevision(key).equals(createRevision)], [op.delete(key)], []);
+  return (await txn.commit({ ...options, repeatable: true })).succeeded;
 }
 
 /** Deletes the key if it is under the lease, and no task of this process uses it once it has been read. Throws ClientError. */

@@ -50,6 +50,9 @@ export class LeaseExpiry {
   /** Aborted when the lease may have expired, or was released. Its reason is a ClientError. */
   readonly signal: AbortSignal;
 
+  /** Called after the signal's listeners, and much cheaper than one of them. */
+  onEnded: (() => void) | null = null;
+
   private readonly clock: Clock;
   private readonly owner: LeaseExpiryListener;
   private readonly controller = new AbortController();
@@ -156,7 +159,9 @@ export class LeaseExpiry {
   release(error: ClientError): void {
     this.cancelTimer();
     this.patience?.cancel();
-    if (!this.signal.aborted) this.controller.abort(error);
+    if (this.signal.aborted) return;
+    this.controller.abort(error);
+    this.onEnded?.();
   }
 
   /** Ends the lease, and notifies the owner. */

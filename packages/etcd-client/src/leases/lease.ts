@@ -263,6 +263,13 @@ export class LeaseHub {
     };
   }
 
+  /** Sets the one function that is called when the lease is lost or released, or calls it if that has happened. @internal */
+  whenEnded(lease: Lease, listener: () => void): void {
+    const entry = this.held.get(lease);
+    if (entry === undefined || lease.signal.aborted) listener();
+    else entry.expiry.onEnded = listener;
+  }
+
   /** Returns a released lease, or a stand-in with an unknown ID while a revocation of the real one would hit another user. */
   ended(released: Lease): Lease {
     const { id, ttlSeconds } = released;

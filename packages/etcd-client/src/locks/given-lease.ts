@@ -7,6 +7,7 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import { retryDelayMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { op } from "../keys/operation.ts";
@@ -30,6 +31,7 @@ export function useGivenLease(caller: Caller, lease: Lease, isUsed: () => boolea
     isGranted: true,
     grant: () => Promise.resolve(),
     refresh: () => Promise.resolve(),
+    whenEnded: (listener) => onAbort(lease.signal, listener),
     expose: () => lease,
     hasOtherUses: () => Promise.resolve(false),
     discard: () => undefined,

@@ -3,6 +3,7 @@
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
+import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
 import { toClientError } from "../client-error.ts";
@@ -67,7 +68,7 @@ export class LeasePool {
     const fits = (idle: IdleLease): boolean =>
       idle.requestedSeconds === ttlSeconds && (idle.boundTo ?? queue) === queue;
     const index = queue === null ? -1 : this.idle.findLastIndex(fits);
-    const [idle] = index < 0 ? [] : this.idle.splice(index, 1);
+    const idle = index < 0 ? undefined : this.idle.splice(index, 1)[0];
     if (idle === undefined || !idle.isUsable()) {
       // A put can be committed after its call has failed. The member removes a hold's key after `close()`, but not that of a `lock()`.
       const reserved = this.kind === "hold" ? this.hub.reserve(this.kind, ttlSeconds) : null;
@@ -111,7 +112,9 @@ export class LeasePool {
   /** Makes a close wait for a removal, which can take two requests. */
   track(removal: Promise<void>): Promise<void> {
     this.removals.add(removal);
-    return removal.finally(() => this.removals.delete(removal));
+    const forget = (): unknown => this.removals.delete(removal);
+    removal.then(forget, forget);
+    return removal;
   }
 
   /** Leaves all idle leases to expire. */
@@ -148,6 +151,7 @@ class PooledLease implements KeyLease {
   private checkedMs: number;
   private isPassedOn = false;
   private isExposed = false;
+  private onEnded: (() => void) | null = null;
 
   /** `idle` is null for a new lease. */
   constructor(
@@ -169,9 +173,9 @@ class PooledLease implements KeyLease {
 
   grant({ signal, timeoutMs }: CallOptions): Promise<void> {
     const { hub, caller } = this.pool;
-    const granted = hub.grantReserved(this.lease, timeoutMs).then(() => void (this.isGranted = true));
+    const granted = hub.grantReserved(this.lease, timeoutMs);
     this.granting = granted.then(
-      () => true,
+      () => (this.isGranted = true),
       (error: unknown) => toClientError(error).outcome === "unknown",
     );
     // The grant outlasts a cancellation, so that a revocation can wait for it.
@@ -182,7 +186,15 @@ class PooledLease implements KeyLease {
     return this.pool.hub.refresh(this.lease, signal, slackMs);
   }
 
+  whenEnded(listener: () => void): null {
+    this.onEnded = listener;
+    this.pool.hub.whenEnded(this.lease, listener);
+    return null;
+  }
+
   expose(): Lease {
+    // The program's own listeners must find the hold ended.
+    if (this.onEnded !== null) onAbort(this.lease.signal, this.onEnded);
     this.queue = null;
     this.isExposed = true;
     return this.isPassedOn ? this.pool.takeBack(this.lease) : this.lease;
@@ -225,18 +237,20 @@ class PooledLease implements KeyLease {
   private async deleteOrRevoke(key: QueueKey, options: CallOptions): Promise<void> {
     const { pool, lease } = this;
     if (!this.isGranted) return this.removeUngranted(key, options);
-    if (await this.isReusableAfter(key, options)) {
+    if (this.isReusableAfter(key) ?? (await this.hasOneKey(key, options))) {
       await key.delete(options);
       const suspended = this.queue !== null && !key.wasGone ? pool.hub.suspend(lease) : null;
       if (suspended === null) return lease.revoke(options);
       this.isPassedOn = true;
       return pool.keep({ ...suspended, checkedMs: this.checkedMs, boundTo: this.boundTo });
     }
-    await this.revoke(key, options).catch((error: unknown) => {
+    try {
+      await this.revoke(key, options);
+    } catch (error) {
       // Another user has attached a key that this one may not delete. It expires with the lease.
       if (toClientError(error).code !== "permission-denied") throw error;
-      return key.delete(options);
-    });
+      await key.delete(options);
+    }
   }
 
   private async revoke(key: QueueKey, options: CallOptions): Promise<void> {
@@ -273,7 +287,8 @@ class PooledLease implements KeyLease {
     else if (key.createRevision > 0) await deleteKey(caller, key.key, key.createRevision, options);
   }
 
-  private async isReusableAfter(key: QueueKey, options: CallOptions): Promise<boolean> {
+  /** Null if that depends on {@link hasOneKey}. */
+  private isReusableAfter(key: QueueKey): boolean | null {
     const nowMs = this.pool.caller.settings.clock.now();
     const livedMs = key.createRevision === 0 ? 0 : nowMs - key.storedMs;
     if (this.queue === null || key.isInDoubt || key.lostWith !== null || livedMs > briefMs) return false;
@@ -285,6 +300,10 @@ class PooledLease implements KeyLease {
       this.boundTo = this.queue;
     } else if (nowMs - this.checkedMs < briefMs) return true;
     this.checkedMs = nowMs;
+    return null;
+  }
+
+  private async hasOneKey(key: QueueKey, options: CallOptions): Promise<boolean> {
     try {
       return (await this.otherKeys(key, options)).length === 0;
     } catch (error) {

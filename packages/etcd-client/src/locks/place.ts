@@ -167,6 +167,7 @@ export class Place {
     check();
     if (outcome === "refused") return null;
     this.isGranted = outcome === "granted";
+    if (!this.isGranted) key.setWaiting();
     key.onLeaving = listener.onLeaving;
     listener.onStored(key.queueLength);
     if (!this.isGranted) await recipe.wait(key, limits.signal);

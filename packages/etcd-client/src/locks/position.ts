@@ -4,10 +4,9 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
-import { ClientError, toClientError } from "../client-error.ts";
+import { ClientError, releasedError, toClientError } from "../client-error.ts";
 import { asGuard } from "../keys/guard.ts";
 import { get } from "../keys/kv.ts";
 import type { Operation } from "../keys/operation.ts";
@@ -15,7 +14,7 @@ import { compare, type Txn } from "../keys/txn.ts";
 import type { Lease } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
 import type { WatchHub } from "../watches/watch-hub.ts";
-import { goneError, type QueueKey, watchAfterMs } from "./queue-key.ts";
+import { goneError, type QueueKey } from "./queue-key.ts";
 
 /** The first position in a queue: a held lock or leadership. Disposing of it leaves the queue. */
 export type QueuePosition = AsyncDisposable & {
@@ -60,6 +59,7 @@ export type PositionDeps = { readonly caller: Caller; readonly watches: WatchHub
 /** The pause before a holder watches its key again. */
 const rewatchMs = 1000;
 
+const decoder = new TextDecoder();
 const readLease = Symbol("readLease");
 
 /** All positions share it. V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection. */
@@ -99,12 +99,12 @@ export function holdPosition(
   const leave = (options: CallOptions = {}): Promise<void> => {
     isReleased = true;
     onEnd();
-    ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
+    ended.abort(releasedError("lease-lost", decoder.decode(key)));
     return queueKey.remove(options);
   };
   const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
 
-  onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
+  queueKey.whenLasting(watchKey);
   queueKey.whenOutdated((reason) => ended.abort(reason));
   queueKey.whenLost((reason) => {
     onEnd();

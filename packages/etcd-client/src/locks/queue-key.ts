@@ -4,7 +4,6 @@
 
 import { pause } from "@quorate/foundation";
 import { joinBytes } from "@quorate/foundation/bytes";
-import { onAbort } from "../abort.ts";
 import { retryDelayMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -35,6 +34,8 @@ export type KeyLease = {
   grant(options: CallOptions): Promise<void>;
   /** Resolves when the lease has its whole TTL; see `LeaseHub.refresh`. */
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
+  /** Sets the listener for the end of the lease. Returns the function that removes it, unless the lease ends with the key. */
+  whenEnded(listener: () => void): (() => void) | null;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
   expose(): Lease;
   /** Whether the removal of the key would end a lease that the program has read, or attached keys to. */
@@ -88,9 +89,10 @@ export class QueueKey {
   private tokenFloor = 0;
   private cancelEviction: (() => void) | null = null;
   private readonly caller: Caller;
-  private readonly forgetLease: () => void;
-  private cancelAudit: () => void = () => undefined;
-  private onLost: (reason: ClientError) => void = () => undefined;
+  private readonly forgetLease: (() => void) | null;
+  private cancelAudit: (() => void) | null = null;
+  private cancelLasting: (() => void) | null = null;
+  private onLost: ((reason: ClientError) => void) | null = null;
   /** The watch's session during the latest complete audit. */
   private auditedSession: object | null = null;
   private putMs = 0;
@@ -106,7 +108,7 @@ export class QueueKey {
     this.lease = lease;
     this.key = joinBytes(prefix, toBytes(lease.id.toString(16)));
     caller.queueKeys.add(this);
-    this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
+    this.forgetLease = keyLease.whenEnded(() => this.lose(toClientError(lease.signal.reason)));
   }
 
   /** Commits a transaction that puts the key if its conditions hold. Resolves only once the lease is granted. Throws ClientError. */
@@ -137,19 +139,32 @@ export class QueueKey {
     throw result.reason;
   }
 
-  private putOptions(options: CallOptions): InnerOptions {
+  private putOptions({ timeoutMs, signal }: CallOptions): InnerOptions {
     const onUnknown = (): void => {
       this.isInDoubt = true;
     };
     this.putMs = this.caller.settings.clock.now();
-    return { ...options, repeatable: true, onUnknown };
+    return { timeoutMs, signal, repeatable: true, onUnknown };
   }
 
   /** Records that the key exists. */
   setStored(createRevision: number): void {
     this.createRevision = createRevision;
     this.storedMs = this.caller.settings.clock.now();
+  }
+
+  /** Records that the stored key has to wait. */
+  setWaiting(): void {
     this.planAudit();
+  }
+
+  /** Calls the listener if the granted key is still held after `watchAfterMs`. Until then, a key that has not waited has no other timer. */
+  whenLasting(listener: () => void): void {
+    if (this.isOver()) return;
+    this.cancelLasting = this.caller.settings.clock.setTimer(() => {
+      if (this.cancelAudit === null) this.planAudit(this.storedMs);
+      listener();
+    }, watchAfterMs);
   }
 
   /** Records the grant of a key that has not waited. */
@@ -205,25 +220,28 @@ export class QueueKey {
     if (this.isLeaving || this.lostWith !== null) return;
     this.lostWith = reason;
     this.stopChecks();
-    this.onLost(reason);
+    this.onLost?.(reason);
   }
 
   /**
    * Removes the key. Throws ClientError, in which case the removal is repeated in the background. Does not wait if the
    * lease is lost, because the key will expire.
    */
-  async remove(options: CallOptions): Promise<void> {
+  remove(options: CallOptions): Promise<void> {
     if (this.removal !== null) return this.removal.catch(() => this.complete());
     this.removal = this.tryToRemove(options);
     return this.removal;
   }
 
   /** {@link remove} with a short timeout. If `isHurried`, a member that has not answered the put holds nobody up. Never rejects. */
-  async withdraw(isHurried: boolean): Promise<void> {
-    const { clock } = this.caller.settings;
+  withdraw(isHurried: boolean): Promise<void> {
     const isUnanswered = this.isInDoubt && this.createRevision === 0;
     const removed = this.remove({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
-    if (!isHurried || !isUnanswered) return removed;
+    return isHurried && isUnanswered ? this.waitBriefly(removed) : removed;
+  }
+
+  private async waitBriefly(removed: Promise<void>): Promise<void> {
+    const { clock } = this.caller.settings;
     const ended = new AbortController();
     void removed.then(() => ended.abort());
     await pause(clock, Math.max(0, this.putMs + cleanUpMs - clock.now()), ended.signal);
@@ -258,7 +276,7 @@ export class QueueKey {
 
   private async tryToRemove(options: CallOptions): Promise<void> {
     this.isLeaving = true;
-    this.forgetLease();
+    this.forgetLease?.();
     this.stopChecks();
     this.reportLeaving();
     try {
@@ -272,8 +290,13 @@ export class QueueKey {
     }
   }
 
+  private isOver(): boolean {
+    return this.isLeaving || this.lostWith !== null || this.caller.lifetime.aborted;
+  }
+
   private stopChecks(): void {
-    this.cancelAudit();
+    this.cancelAudit?.();
+    this.cancelLasting?.();
     this.cancelEviction?.();
     this.caller.queueKeys.delete(this);
   }
@@ -315,30 +338,27 @@ export class QueueKey {
    * Reads the key once per TTL, because a restore can remove it, or bring back earlier ones, and no watch shows that. A restore does
    * end an embedded member's streams, so its client reads a watched key only once for each session of the watch.
    */
-  private planAudit(): void {
+  private planAudit(sinceMs = this.caller.settings.clock.now()): void {
     const { caller } = this;
-    const isOver = (): boolean => this.isLeaving || this.lostWith !== null || caller.lifetime.aborted;
     const audit = async (): Promise<void> => {
       const session = caller.settings.isEmbedded === true ? (this.watchSession?.() ?? null) : null;
       try {
         if (session !== null && session === this.auditedSession) return this.planAudit();
-        if (!isOver() && !(await this.exists({ once: true }))) this.lose();
-        if (!isOver()) await this.keyLease.tidy(this);
+        if (!this.isOver() && !(await this.exists({ once: true }))) this.lose();
+        if (!this.isOver()) await this.keyLease.tidy(this);
         this.auditedSession = session;
       } catch {
         // The next audit tries again.
       }
       this.planAudit();
     };
-    if (isOver()) return;
-    const { clock } = caller.settings;
-    const [nowMs, ttlMs] = [clock.now(), this.lease.ttlSeconds * 1_000];
-    const delayMs = sharedMomentMs(nowMs + ttlMs, ttlMs) - nowMs;
-    const start = (): void => void caller.checks.run(audit);
-    this.cancelAudit =
+    if (this.isOver()) return;
+    const ttlMs = this.lease.ttlSeconds * 1_000;
+    const atMs =
       caller.settings.isEmbedded === true
-        ? caller.timers.setPeriod(start, ttlMs)
-        : clock.setTimer(start, delayMs);
+        ? caller.timers.momentMs(sinceMs + ttlMs, ttlMs)
+        : sharedMomentMs(sinceMs + ttlMs, ttlMs);
+    this.cancelAudit = caller.timers.setAt(() => void caller.checks.run(audit), atMs);
   }
 }
 
