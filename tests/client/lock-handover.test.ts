@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import type { Client, Hold } from "@quorate/client";
+import type { Client, ClientError, Hold } from "@quorate/client";
 import { type Clock, pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { join } from "@quorate/quorate";
@@ -113,7 +113,10 @@ const checks: Record<string, (scene: Scene) => Promise<void>> = {
     const tries: Record<string, (client: Client) => Promise<{ release(): Promise<void> } | null>> = {
       mutex: (client) => client.mutex("job").tryAcquire(),
       lock: (client) =>
-        client.lock("task", { waitMs: 0 }).catch((error) => (assert.equal(error.code, "lock-timeout"), null)),
+        client.lock("task", { waitMs: 0 }).catch((error: unknown) => {
+          assert.equal((error as ClientError).code, "lock-timeout");
+          return null;
+        }),
     };
     for (const [kind, tryOn] of Object.entries(tries))
       for (const pauseMs of pausesMs)
