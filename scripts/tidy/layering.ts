@@ -127,6 +127,7 @@ export const seamUses: ReadonlyMap<string, string> = new Map([
 
 /** Modules that a package with `isSeamed` must not import, and the seam to use instead. */
 export const seamModules: ReadonlyMap<string, string> = new Map([
+  ["@quorate/foundation/shared-timers", "Clock"],
   ["@quorate/foundation/system-clock", "Clock"],
   ["timers", "Clock"],
   ["timers/promises", "Clock"],

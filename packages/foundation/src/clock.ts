@@ -13,6 +13,8 @@ export type Clock = {
   setTimer(callback: () => void, delayMs: number): CancelTimer;
   /** Calls back once, after the event loop has processed the I/O that is ready now. */
   defer(callback: () => void): void;
+  /** Those of the thread, if this is a member's clock on Node. The member runs them with its periodic work. @internal */
+  readonly sharedTimers?: SharedTimers;
 };
 
 /** The clock of a client or an RPC server. */
@@ -21,6 +23,17 @@ export type FullClock = Clock & {
   wallNow(): number;
   /** Calls back at the end of the current task, before any further input is read. */
   afterTask(callback: () => void): void;
+};
+
+/** Timers for periodic work, which run when their thread is awake anyway. @internal */
+export type SharedTimers = {
+  /**
+   * Calls back once, in the call of {@link run} that is nearest to its time, and at most 600 ms late. Without such calls it is exact.
+   * `lateMs` is the part of the delay that a stall of the thread has caused.
+   */
+  setTimer(callback: (lateMs: number) => void, delayMs: number): CancelTimer;
+  /** Runs the timers that are due. The caller will call again in about `intervalMs`, which is at most 500; 0 means never. */
+  run(intervalMs: number): void;
 };
 
 /** Returns the wall-clock time in milliseconds since 1970. */

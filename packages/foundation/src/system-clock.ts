@@ -23,6 +23,14 @@ const nextTick =
     ? process.nextTick.bind(process)
     : (task: () => void) => void Promise.resolve().then(task);
 
+/** A timer that Node fires early costs a second wake-up, so one of this length gets another millisecond. */
+const paddedMsMin = 25;
+/**
+ * Node keeps a list for each delay. If its last timer is cleared without a reference, the list stays, and wakes the process when it is due.
+ * That pays only for the timeouts of calls, which have at least this length and reuse their list.
+ */
+const timeoutMsMin = 2000;
+
 /** The system's clock. Its timers accept any delay, never fire early, and keep the process alive. */
 export const systemClock: FullClock = createSystemClock({ keepsAlive: true });
 
@@ -45,13 +53,6 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
     defer: (callback) => void (hasRealTimers ? setImmediate(callback) : setEngineTimer(callback, 0, true)),
     afterTask: (callback) => nextTick(callback),
   };
-}
-
-/** The time until the next multiple of an interval. Periodic timers that use it share their wake-ups. */
-export function alignedDelayMs(intervalMs: number): number {
-  const leftMs = intervalMs - (Math.floor(now()) % intervalMs);
-  // A timer of Node for this multiple may just have fired early.
-  return leftMs <= 2 ? leftMs + intervalMs : leftMs;
 }
 
 /** Whether the global `setTimeout` may be another than Node's. */
@@ -85,9 +86,10 @@ function areTimersReal(): boolean {
 }
 
 function setNodeTimer(onTime: () => void, delayMs: number, keepsAlive: boolean): CancelTimer {
-  const timer = setTimeout(onTime, Math.min(Math.max(0, Math.ceil(delayMs)), timerMsMax));
+  const wholeMs = Math.ceil(delayMs) + (delayMs >= paddedMsMin ? 1 : 0);
+  const timer = setTimeout(onTime, Math.min(Math.max(0, wholeMs), timerMsMax));
   if (!keepsAlive) timer.unref();
-  return () => clearTimeout(timer);
+  return () => clearTimeout(delayMs < timeoutMsMin ? timer.ref() : timer);
 }
 
 /** A timer of the JavaScript engine, which no library of fake timers replaces. */

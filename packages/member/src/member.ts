@@ -406,8 +406,8 @@ export class Member<Result> {
   }
 
   /**
-   * Timers for periodic work that may be up to 250 ms early or 850 ms late. While the member rests, they fire with its heartbeats, and
-   * cost no wake-up. Otherwise they are the clock's, also after the member has stopped.
+   * Timers for periodic work that may be up to 250 ms early or 850 ms late. They fire with the member's own periodic
+   * work, and cost no wake-up. They also fire after the member has stopped.
    * @internal
    */
   get periodicTimers(): Pick<Clock, "setTimer"> {

@@ -4,12 +4,13 @@
 
 import { getRandomValues } from "node:crypto";
 import type { Clock, WallClock } from "@quorate/foundation";
+import { sharedTimers } from "@quorate/foundation/shared-timers";
 import { createSystemClock } from "@quorate/foundation/system-clock";
 import type { Random } from "@quorate/raft";
 
 /** Makes a clock from Node's monotonic timer. Its timers do not keep the process alive, unless `keepsAlive` is set. */
 export function makeNodeClock({ keepsAlive = false } = {}): Clock {
-  return createSystemClock({ keepsAlive });
+  return { ...createSystemClock({ keepsAlive }), ...(keepsAlive ? {} : { sharedTimers }) };
 }
 
 /** The system's wall clock, in whole milliseconds. Sub-millisecond offsets do not matter to its users. */

@@ -76,8 +76,6 @@ export class MemberHistory {
       return;
     }
     if (source !== "member") return;
-    if (this.delay !== null && (event.kind === "rest-started" || event.kind === "rest-ended"))
-      this.delay.isResting = event.kind === "rest-started";
     if (lost !== null) {
       const details = { lead: idText(lost.lead), reason: lost.reason, by: idText(lost.by) };
       this.lost = { ...details, atMs: this.instruments.wallNow() };

@@ -7,6 +7,7 @@ import type { CancelTimer } from "@quorate/foundation";
 import { type NodeId, none } from "@quorate/raft";
 import { restMs, tickMs } from "../timing.ts";
 import type { LoopContext } from "./context.ts";
+import { dutyTicks } from "./ticker.ts";
 
 /** With more requests in one interval of {@link restMs}, a rest saves nothing, and lease reads would lose their lease. */
 const requestsMax = 25;
@@ -56,11 +57,11 @@ export class Rest {
 
   /**
    * A timer for periodic work. During a rest it fires with the heartbeat that is nearest to its time: up to half of {@link restMs} early,
-   * or a whole one and a little more late. It is exact again when the rest ends.
+   * or a whole one and a little more late. Otherwise it is one of the clock's shared timers, if it has any, or exact.
    */
   setTimer(callback: () => void, delayMs: number): CancelTimer {
     const { clock } = this.loop;
-    if (!this.isResting) return clock.setTimer(callback, delayMs);
+    if (!this.isResting) return (clock.sharedTimers ?? clock).setTimer(callback, delayMs);
     const timer: HeldTimer = { dueMs: clock.now() + delayMs, callback, cancel: null };
     this.timers.add(timer);
     return () => {
@@ -138,16 +139,20 @@ export class Rest {
 
   /** Called after an iteration. The timers run if it has done the periodic work. */
   endTurn(nowMs: number, hasPolled: boolean): void {
-    const { node, isRunning } = this.loop;
-    if (!this.isEnabled || !isRunning) return;
-    if (node.isResting !== this.isResting) this.change(node.isResting);
-    else if (hasPolled) this.runTimers(nowMs + restMs / 2);
+    const { node, isRunning, clock } = this.loop;
+    if (!isRunning) return;
+    const hasChanged = this.isEnabled && node.isResting !== this.isResting;
+    if (hasChanged) this.change(node.isResting);
+    else if (hasPolled && this.isResting) this.runTimers(nowMs + restMs / 2);
     this.watchRequests();
+    if (hasChanged || hasPolled) clock.sharedTimers?.run(this.isResting ? restMs : dutyTicks * tickMs);
   }
 
   /** The loop has ended, so no heartbeat runs the timers any more. */
   stop(): void {
+    const { clock } = this.loop;
     if (this.isResting) this.change(false);
+    if (clock.sharedTimers !== undefined) clock.defer(() => clock.sharedTimers?.run(0));
     this.watchRequests();
   }
 

@@ -11,7 +11,7 @@ import type { LoopContext } from "./context.ts";
  * The periodic work is due after `dutyTicks`. From `earlyDutyTicks` before that, any iteration does it, so that an idle member
  * wakes only for heartbeats.
  */
-const dutyTicks = 12;
+export const dutyTicks = 12;
 const earlyDutyTicks = 3;
 /** More than a rounding error. */
 const earlyMs = 0.1;

@@ -1,54 +1,50 @@
 /**
  * Measures how late the event loop runs a timer. Node's `monitorEventLoopDelay` wakes the process at its resolution for every
  * histogram, which was most of an idle member's CPU time. Here one timer serves all histograms, and slows down while the
- * process is idle. A stall that interrupts an idle period can therefore be understated by up to {@link idleIntervalMs}, or
- * {@link restIntervalMs} while a member rests.
+ * process is idle. It then runs with the member's periodic work, so a stall that interrupts an idle period can be understated by up
+ * to 150 ms, or 600 ms while the member rests.
  */
 
 import { createHistogram, performance } from "node:perf_hooks";
-import { alignedDelayMs } from "@quorate/foundation/system-clock";
+import { sharedTimers } from "@quorate/foundation/shared-timers";
 
 const busyIntervalMs = 10;
 const idleIntervalMs = 100;
-/** The directory lock wakes the process at multiples of this anyway. */
-const restIntervalMs = 400;
 /** The process is busy if the event loop has worked for this share of the last interval. */
 const busyShare = 0.1;
 
 const measuring = new Set<EventLoopDelay>();
-let timer: NodeJS.Timeout | undefined;
+let cancelTimer = (): void => undefined;
 
-function sampleAfter(intervalMs: number): void {
+function sampleNext(isBusy: boolean): void {
   const startMs = performance.now();
   const idleBeforeMs = performance.nodeTiming.idleTime;
-  timer = setTimeout(() => {
+  const sample = (lateMs?: number): void => {
     const elapsedMs = performance.now() - startMs;
-    for (const delay of measuring) delay.record(elapsedMs - intervalMs);
+    for (const delay of measuring) delay.record(lateMs ?? elapsedMs - busyIntervalMs);
     const workedMs = elapsedMs - (performance.nodeTiming.idleTime - idleBeforeMs);
-    sampleAfter(workedMs > busyShare * elapsedMs ? busyIntervalMs : idleDelayMs());
-  }, intervalMs).unref();
-}
-
-function idleDelayMs(): number {
-  return alignedDelayMs([...measuring].some(({ isResting }) => isResting) ? restIntervalMs : idleIntervalMs);
+    sampleNext(workedMs > busyShare * elapsedMs);
+  };
+  if (isBusy) {
+    const timer = setTimeout(sample, busyIntervalMs).unref();
+    cancelTimer = () => clearTimeout(timer);
+  } else cancelTimer = sharedTimers.setTimer(sample, idleIntervalMs);
 }
 
 /** The delays since the last {@link reset}, in milliseconds. Every figure is 0 while there are no samples. */
 export class EventLoopDelay {
-  /** Whether the member that this measures for rests. */
-  isResting = false;
   /** In microseconds. */
   private readonly histogram = createHistogram({ figures: 2 });
 
   start(): this {
-    if (measuring.size === 0) sampleAfter(busyIntervalMs);
+    if (measuring.size === 0) sampleNext(true);
     measuring.add(this);
     return this;
   }
 
   stop(): void {
     measuring.delete(this);
-    if (measuring.size === 0) clearTimeout(timer);
+    if (measuring.size === 0) cancelTimer();
   }
 
   record(delayMs: number): void {

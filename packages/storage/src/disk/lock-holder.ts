@@ -16,7 +16,8 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { resolve } from "node:path";
 import { promisify } from "node:util";
-import { alignedDelayMs, createSystemClock, systemClock } from "@quorate/foundation/system-clock";
+import { sharedTimers } from "@quorate/foundation/shared-timers";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { DiskError, type DiskLock, joinPath, lockName } from "./disk.ts";
 
 /** `renew` takes the lock again without releasing it, and returns false if another process has it. @internal */
@@ -24,6 +25,7 @@ export type KernelLock = DiskLock & { readonly renew?: () => boolean };
 
 /** The name is `._lock.THREAD.INODE.SCOPE.TASK.DESCRIPTOR`, with the directory's inode. `Disk.list` omits names that begin with `._`. */
 const prefix = "._lock.";
+/** While a member rests, the interval is that of its heartbeats, and at most 600 ms. */
 const renewEveryMs = 200;
 const responseWaitMs = 1000;
 const pollMs = 20;
@@ -97,10 +99,9 @@ class Holder {
   }
 
   keep(): DiskLock {
-    const clock = createSystemClock({ keepsAlive: false });
     const lockInode = this.lockInode();
-    let renewedAtMs = clock.now();
-    const isOverdue = (): boolean => clock.now() - renewedAtMs > responseWaitMs / 2;
+    let renewedAtMs = systemClock.now();
+    const isOverdue = (): boolean => systemClock.now() - renewedAtMs > responseWaitMs / 2;
     const confirm = (): void => {
       if (isOverdue()) renew();
     };
@@ -109,11 +110,11 @@ class Holder {
       // During a stall, a contender may have come and gone.
       if (isRenewed === false || (isRenewed === true && isOverdue())) this.exitIfDisplaced(lockInode);
       if (isRenewed !== true) this.touch();
-      renewedAtMs = clock.now();
+      renewedAtMs = systemClock.now();
       cancelTimer();
-      cancelTimer = clock.setTimer(renew, alignedDelayMs(renewEveryMs));
+      cancelTimer = sharedTimers.setTimer(renew, renewEveryMs);
     };
-    let cancelTimer = clock.setTimer(renew, renewEveryMs);
+    let cancelTimer = sharedTimers.setTimer(renew, renewEveryMs);
     confirmations.add(confirm);
     this.cancelRenewal = () => {
       confirmations.delete(confirm);

@@ -39,9 +39,10 @@ export class VolumeMonitor {
     this.measureAtMs = nowMs + measureEveryMs;
     if (isFull && this.state === "full") return;
     const factor = this.state === "enough" ? 1 : recoveryFactor;
-    const volume = this.reports().find(
-      ({ freeBytes, totalBytes }) => isFull || freeBytes < factor * lowVolumeBytes(totalBytes),
-    );
+    const isLow = ({ freeBytes, totalBytes }: Pick<VolumeReport, "freeBytes" | "totalBytes">): boolean =>
+      isFull || freeBytes < factor * lowVolumeBytes(totalBytes);
+    const hasLow = this.space.volumes.some((one) => isLow(one.measure()));
+    const volume = hasLow ? this.reports().find(isLow) : undefined;
     const former = this.state;
     const state = volume === undefined ? "enough" : isFull ? "full" : "low";
     if (state === former) return;

@@ -9,7 +9,7 @@ import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { openAddress, type SocketAddress } from "@quorate/daemon/socket-address";
-import { alignedDelayMs, systemClock } from "@quorate/foundation/system-clock";
+import type { Clock } from "@quorate/foundation";
 import { DataPaths, DiskError, type DiskLock, lockName, NodeDisk } from "@quorate/storage";
 import { closedPrefix } from "./resumable-directory.ts";
 
@@ -68,19 +68,21 @@ export class SharedDirectory {
    * Calls `onReplaced` if the directory was removed and another process has made a new one at its path. A former owner removes its
    * successor's socket when it ends, so a missing socket is opened again.
    */
-  watch(onReplaced: () => void, onGuest: (socket: Socket) => void): void {
+  watch(timers: Pick<Clock, "setTimer">, onReplaced: () => void, onGuest: (socket: Socket) => void): void {
     // Windows cannot remove a directory that has open files.
     if (process.platform === "win32") return;
     // The lock file stays open, so neither its inode nor the folder's can be reused.
-    const paths = [this.folder, join(this.folder, lockName)];
-    const own = paths.map(inodeOf);
+    const [lockPath, socketPath] = [join(this.folder, lockName), join(this.folder, "socket")];
+    const [ownLock, ownFolder] = [inodeOf(lockPath), inodeOf(this.folder)];
+    if (ownLock === null || ownFolder === null) return;
     let missing = 0;
     const check = (): void => {
-      this.cancelCheck = systemClock.setTimer(check, alignedDelayMs(checkEveryMs));
-      const found = paths.map(inodeOf);
-      if (own.includes(null) || found.includes(null)) return;
-      if (found.every((inode, at) => inode !== own[at])) return onReplaced();
-      missing = fs.existsSync(join(this.folder, "socket")) ? 0 : missing + 1;
+      this.cancelCheck = timers.setTimer(check, checkEveryMs);
+      const lock = inodeOf(lockPath);
+      const folder = lock === ownLock ? ownFolder : inodeOf(this.folder);
+      if (lock === null || folder === null) return;
+      if (folder !== ownFolder) return onReplaced();
+      missing = fs.existsSync(socketPath) ? 0 : missing + 1;
       // At the first check, a removal of the directory may be in progress, which a new file would fail.
       if (missing === 2) void this.listen(onGuest);
     };

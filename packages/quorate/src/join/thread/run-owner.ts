@@ -18,6 +18,7 @@ import {
 } from "@quorate/daemon/embedded";
 import type { Clock } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
+import { sharedTimers } from "@quorate/foundation/shared-timers";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
@@ -208,7 +209,9 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   replica.links.onPipe = (socket, isLocal) => context.pipes.accept(socket, isLocal);
   const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
   const error = await directory.listen(onGuest);
-  directory.watch(() => endAsReplaced(context), onGuest);
+  // Without peers, a new owner serves at once, so the check cannot wait for a heartbeat. With them, it needs this process's port.
+  const watchTimers = settings.join === undefined ? systemClock : sharedTimers;
+  directory.watch(watchTimers, () => endAsReplaced(context), onGuest);
   if (error !== null && storage.kind !== "random")
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
   if (settings.join === undefined) context.pipes.assume({ kind: "owner", peerAddress: "" });
