@@ -12,7 +12,7 @@ test("a call at a member that is dropped has an unknown outcome, and only a late
   const caller = router.connect((response) => {
     if (response.kind === "status") outcomes.push(statusError(response.code, response.text, null).outcome);
   });
-  const start = { kind: "start", path: kvService.methods.put.path, headers: [] } as const;
+  const start = { kind: "start", path: kvService.methods.put.path, headers: [], frame: null } as const;
   router.route(member);
   caller.receive({ ...start, id: 1 });
   router.drop(member);

@@ -7,11 +7,12 @@ import { ThreadChannel } from "../src/join/calls/thread-channel.ts";
 
 test("a burst of ranges waits in the application, and holds back neither a read of one key nor a serializable range", () => {
   const sent: number[] = [];
-  const channel = new ThreadChannel(({ kind, id }) => void (kind === "message" && sent.push(id)));
-  const read = (fields: Partial<RangeRequest>): void =>
-    channel
-      .start(kvService.methods.range.path, [], { onMessage: () => undefined, onStatus: () => undefined })
-      .send(encode(RangeRequest, RangeRequest.create({ key: Buffer.from("a"), ...fields })));
+  const channel = new ThreadChannel(({ kind, id }) => void (kind === "start" && sent.push(id)));
+  const listener = { onMessage: () => undefined, onStatus: () => undefined };
+  const read = (fields: Partial<RangeRequest>): void => {
+    const request = encode(RangeRequest, RangeRequest.create({ key: Buffer.from("a"), ...fields }));
+    channel.start(kvService.methods.range.path, [], request, listener);
+  };
   const rangeEnd = Buffer.from("b");
   for (let at = 0; at < 5000; at++) read({ rangeEnd });
   assert.ok(sent.length < 4000);
@@ -27,7 +28,8 @@ test("a large response reaches the application without a copy", async () => {
   const kvs = [KeyValue.create({ value: new Uint8Array(2_000_000) })];
   const frame = Buffer.concat([new Uint8Array(5), encode(RangeResponse, RangeResponse.create({ kvs }))]);
   const channel: ThreadChannel = new ThreadChannel(({ kind, id }) => {
-    if (kind === "end") clock.defer(() => channel.receive({ kind: "status", id, frame, code: 0, text: "" }));
+    if (kind === "start")
+      clock.defer(() => channel.receive({ kind: "status", id, frame, code: 0, text: "" }));
   });
   const connection = new ChannelConnection("thread", {
     clock,

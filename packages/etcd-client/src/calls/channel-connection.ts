@@ -18,9 +18,7 @@ import type {
 } from "./connection.ts";
 import { statusError } from "./status.ts";
 
-type Field = readonly [name: string, value: string];
-
-/** Receives the responses and the status of one call. */
+/** Receives the responses and the status of one call, never from inside the method that starts it. */
 export type CallListener = { onMessage(bytes: Uint8Array): void; onStatus(code: number, text: string): void };
 
 /** A call in progress. */
@@ -38,7 +36,13 @@ export type ChannelCall = {
 export type Channel = {
   /** False once the connection is closing or closed. */
   readonly acceptsCalls: boolean;
-  start(path: string, metadata: readonly Field[], listener: CallListener): ChannelCall;
+  /** `headers` alternates names and values. A `request` is the call's only one, and closes its request stream. */
+  start(
+    path: string,
+    headers: readonly string[],
+    request: Uint8Array | null,
+    listener: CallListener,
+  ): ChannelCall;
   close(): void;
 };
 
@@ -104,11 +108,12 @@ export class ChannelConnection implements Connection {
     metadata: CallMetadata,
     limits: CallLimits,
   ): Promise<Response> {
-    const timeout = `${Math.min(99_999_999, Math.max(1, Math.ceil(limits.timeoutMs)))}m`;
-    const headers = Number.isFinite(limits.timeoutMs) ? { ...metadata, "grpc-timeout": timeout } : metadata;
+    const headers = headersOf(metadata);
+    if (Number.isFinite(limits.timeoutMs))
+      headers.push("grpc-timeout", `${Math.min(99_999_999, Math.max(1, Math.ceil(limits.timeoutMs)))}m`);
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
     let response: Response | null = null;
-    const call = this.start(method.path, headers, {
+    const call = this.start(method.path, headers, message, {
       onMessage: (bytes) => {
         // The values are views of the message. A copy keeps them from holding on to a larger buffer.
         const { buffer, byteOffset, length } = bytes;
@@ -118,16 +123,18 @@ export class ChannelConnection implements Connection {
           isCopied ? new Uint8Array(bytes) : new Uint8Array(buffer, byteOffset, length),
         );
       },
-      onStatus: (code, text) =>
-        code === 0 && response !== null ? resolve(response) : reject(this.errorOf(code, text)),
+      onStatus: (code, text) => {
+        release();
+        if (code === 0 && response !== null) resolve(response);
+        else reject(this.errorOf(code, text));
+      },
     });
-    call.send(message);
-    call.end();
     const release = this.limit(limits, (reason) => {
+      release();
       call.cancel();
       reject(this.interrupted(method.name, reason));
     });
-    return promise.finally(release);
+    return promise;
   }
 
   open<Request extends object, Response extends object>(
@@ -136,7 +143,7 @@ export class ChannelConnection implements Connection {
     listener: StreamListener<Response>,
   ): OpenStream<Request> {
     if (this.isClosed) throw new ClientError("closed", "the client is closed");
-    const call = this.start(method.path, metadata, {
+    const call = this.start(method.path, headersOf(metadata), null, {
       onMessage: (bytes) => listener.onMessage(decode(method.response, new Uint8Array(bytes))),
       onStatus: (code, text) => {
         this.calls.delete(cancel);
@@ -157,10 +164,7 @@ export class ChannelConnection implements Connection {
     metadata: CallMetadata,
     signal: AbortSignal | null,
   ): AsyncGenerator<Response, void, undefined> {
-    const { call, responses } = this.pull(method, metadata, signal, true);
-    call.send(message);
-    call.end();
-    yield* responses;
+    yield* this.pull(method, metadata, message, signal).responses;
   }
 
   duplex<Request extends object, Response extends object>(
@@ -168,7 +172,7 @@ export class ChannelConnection implements Connection {
     metadata: CallMetadata,
     signal: AbortSignal | null,
   ): DuplexStream<Request, Response> {
-    const { call, responses, cancel } = this.pull(method, metadata, signal, false);
+    const { call, responses, cancel } = this.pull(method, metadata, null, signal);
     return {
       send: (request) => call.send(encode(method.request, request)),
       end: () => call.end(),
@@ -213,9 +217,13 @@ export class ChannelConnection implements Connection {
     return promise;
   }
 
-  private start(path: string, metadata: CallMetadata, listener: CallListener): ChannelCall {
-    if (this.channel?.acceptsCalls === true)
-      return this.channel.start(path, Object.entries(metadata), listener);
+  private start(
+    path: string,
+    headers: readonly string[],
+    request: Uint8Array | null,
+    listener: CallListener,
+  ): ChannelCall {
+    if (this.channel?.acceptsCalls === true) return this.channel.start(path, headers, request, listener);
     const cancel = this.options.clock.setTimer(
       () => listener.onStatus(RpcCode.unavailable, "No connection established"),
       0,
@@ -223,12 +231,12 @@ export class ChannelConnection implements Connection {
     return { send: ignore, end: ignore, setPaused: ignore, cancel };
   }
 
-  /** Starts a call whose responses are read at the caller's pace. */
+  /** Starts a call whose responses are read at the caller's pace. An interruption fails it if it has a `request`, and otherwise ends it. */
   private pull<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     metadata: CallMetadata,
+    request: Uint8Array | null,
     signal: AbortSignal | null,
-    failsIfInterrupted: boolean,
   ) {
     const queue: Uint8Array[] = [];
     let outcome: { readonly error: ClientError | null } | null = null;
@@ -237,7 +245,7 @@ export class ChannelConnection implements Connection {
       outcome ??= { error };
       wake();
     };
-    const call = this.start(method.path, metadata, {
+    const call = this.start(method.path, headersOf(metadata), request, {
       onMessage: (bytes) => {
         call.setPaused(queue.push(bytes) > 1);
         wake();
@@ -250,7 +258,7 @@ export class ChannelConnection implements Connection {
       finish(error);
     };
     const release = this.limit({ timeoutMs: Number.POSITIVE_INFINITY, signal }, (reason) =>
-      cancel(failsIfInterrupted ? this.interrupted(method.name, reason) : null),
+      cancel(request === null ? null : this.interrupted(method.name, reason)),
     );
     async function* read(): AsyncGenerator<Response, void, undefined> {
       try {
@@ -302,5 +310,11 @@ export class ChannelConnection implements Connection {
 }
 
 type Interruption = "timeout" | "canceled" | "closed";
+
+function headersOf(metadata: CallMetadata): string[] {
+  const headers: string[] = [];
+  for (const name of Object.keys(metadata)) headers.push(name, metadata[name] as string);
+  return headers;
+}
 
 function ignore(): void {}

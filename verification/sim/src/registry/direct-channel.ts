@@ -8,7 +8,7 @@
 import { RpcCode } from "@quorate/etcd-api";
 import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/etcd-client/channel";
 import type { Clock } from "@quorate/foundation";
-import type { CallReceiver, Field } from "@quorate/rpc";
+import type { CallReceiver } from "@quorate/rpc";
 import type { ProcessGate } from "@quorate/testkit/process-gate";
 import { Priority } from "@quorate/testkit/virtual-time";
 import type { Client } from "../clients/client.ts";
@@ -64,12 +64,17 @@ export class DirectChannel implements Channel {
     this.ping(this.remote, () => listener.onReady());
   }
 
-  start(path: string, metadata: readonly Field[], listener: CallListener): ChannelCall {
+  start(
+    path: string,
+    rawHeaders: readonly string[],
+    request: Uint8Array | null,
+    listener: CallListener,
+  ): ChannelCall {
     const { remote, calls, served, dialer } = this;
     if (remote === null) throw new RangeError("a call was started on a channel that never connected");
     const { registry, toMember, toClient } = remote;
-    const timeout = metadata.find(([name]) => name === "grpc-timeout")?.[1] ?? null;
-    const head = { path, timeout, encoding: null, rawHeaders: metadata.flat() };
+    const timeout = rawHeaders.find((_, at) => at % 2 === 1 && rawHeaders[at - 1] === "grpc-timeout") ?? null;
+    const head = { path, timeout, encoding: null, rawHeaders };
     calls.add(listener);
     toMember.send(() => {
       let isEnded = false;
@@ -95,7 +100,7 @@ export class DirectChannel implements Channel {
         if (receiver !== undefined) act(receiver);
       });
     };
-    return {
+    const call: ChannelCall = {
       send: (message) => deliver((receiver) => receiver.onBytes(withPrefix(message))),
       end: () => deliver((receiver) => receiver.onHalfClose()),
       cancel() {
@@ -107,6 +112,11 @@ export class DirectChannel implements Channel {
       },
       setPaused: () => undefined,
     };
+    if (request !== null) {
+      call.send(request);
+      call.end();
+    }
+    return call;
   }
 
   /** Closes the socket; the member learns of it when the network allows. */

@@ -78,7 +78,12 @@ export class GrpcChannel implements Channel {
     this.schedulePing();
   }
 
-  start(path: string, metadata: readonly Field[], listener: CallListener): ChannelCall {
+  start(
+    path: string,
+    headers: readonly string[],
+    request: Uint8Array | null,
+    listener: CallListener,
+  ): ChannelCall {
     const id = this.nextId;
     this.nextId += 2;
     const stream: Stream = {
@@ -86,7 +91,7 @@ export class GrpcChannel implements Channel {
       ...{ partial: noBytes, owedBytes: 0, isPaused: false },
     };
     this.streams.set(id, stream);
-    const fields: readonly Field[] = [
+    const fields: Field[] = [
       [":method", "POST"],
       [":scheme", "http"],
       [":path", path],
@@ -94,13 +99,15 @@ export class GrpcChannel implements Channel {
       ["content-type", "application/grpc"],
       ["te", "trailers"],
     ];
-    this.frame(FrameType.headers, FrameFlag.endHeaders, id, encodeBlock([...fields, ...metadata]));
+    for (let at = 0; at < headers.length; at += 2)
+      fields.push([headers[at] as string, headers[at + 1] as string]);
+    this.frame(FrameType.headers, FrameFlag.endHeaders, id, encodeBlock(fields));
     const enqueue = (bytes: Buffer | null): void => {
       if (!this.streams.has(id)) return;
       stream.outbox.push(bytes);
       this.pump(stream);
     };
-    return {
+    const call: ChannelCall = {
       send: (message) => enqueue(Buffer.concat([Buffer.of(0), uint32(message.length), message])),
       end: () => enqueue(null),
       cancel: () => {
@@ -111,6 +118,11 @@ export class GrpcChannel implements Channel {
         this.grantWindow(stream);
       },
     };
+    if (request !== null) {
+      call.send(request);
+      call.end();
+    }
+    return call;
   }
 
   close(): void {

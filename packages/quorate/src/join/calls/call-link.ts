@@ -108,6 +108,14 @@ export class CallLink {
 
   /** The messages of one task leave in one write, unless that would copy a large frame. */
   send(message: LinkMessage): void {
+    if (message.kind === "start" && message.frame !== null) {
+      // On a socket, a start has no request: 0.7.0 reads all that follows the path as headers.
+      const { id, frame } = message;
+      this.send({ ...message, frame: null });
+      this.send({ kind: "message", id, frame });
+      this.send({ kind: "end", id });
+      return;
+    }
     const isFirst = this.outgoing.length === 0;
     const frame = ("frame" in message ? message.frame : null) ?? noBytes;
     this.outgoing.push(encodeHead(message, frame.length), frame);
@@ -200,7 +208,7 @@ function decodeMessage(bytes: Uint8Array): LinkMessage | null {
     case "start": {
       const [path, headers] = [reader.exactText(), [] as string[]];
       while (reader.remaining > 0) headers.push(reader.exactText());
-      return { kind, id, path, headers };
+      return { kind, id, path, headers, frame: null };
     }
     case "message":
       return { kind, id, frame: new Uint8Array(reader.rest()) };

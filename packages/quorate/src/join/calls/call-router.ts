@@ -50,10 +50,12 @@ export class CallRouter {
       else if (destination === null) send(unavailable(request.id, "server is starting"));
       else {
         const id = ++this.lastId;
-        const call: Call = { id, destination, callerId: request.id, ids, send, state: "open" };
+        const { path, headers, frame } = request;
+        const state = frame === null ? "open" : "requested";
+        const call: Call = { id, destination, callerId: request.id, ids, send, state };
         ids.set(request.id, call);
         this.calls.set(id, call);
-        destination.receive({ kind: "start", id, path: request.path, headers: request.headers, peer });
+        destination.receive({ kind: "start", id, path, headers, frame, peer });
       }
     };
     return {

@@ -30,6 +30,9 @@ export class LocalCalls {
     const wire = new LocalWire(id, this.send, () => this.wires.take(id));
     this.wires.set(id, wire);
     wire.receiver = this.server.acceptLocalCall(request.path, request.headers, wire, request.peer);
+    if (request.frame === null) return;
+    wire.receive({ kind: "message", id, frame: request.frame });
+    wire.receive({ kind: "end", id });
   }
 }
 

@@ -3,8 +3,8 @@
  *
  * A thread has no flow control, so a burst of calls waits here. The member gets a window of them at a time.
  *
- * Requests stay in protobuf, so that they pass the same limits as those from a socket, and can be relayed to another process. Copying
- * between the threads is under 4 % of a lock's CPU time. Concurrent calls are not merged into one transaction, because they would share
+ * Requests stay in protobuf, so that they pass the same limits as those from a socket, and can be relayed to another process. That also
+ * costs less than to clone their objects. Concurrent calls are not merged into one transaction, because they would share
  * a revision, which is a lock's fencing token, and fail together.
  */
 
@@ -29,10 +29,11 @@ import {
 type OpenCall = {
   readonly id: number;
   readonly listener: CallListener;
-  lane: Lane | undefined;
-  /** Its requests, while it waits for its lane's window. */
-  held: CallRequest[] | null;
-  bytes: number;
+  readonly lane: Lane | undefined;
+  /** Its start, while it waits for its lane's window. */
+  held: CallRequest | null;
+  /** What it takes of that window. */
+  readonly bytes: number;
   isPaused: boolean;
   unacknowledgedBytes: number;
 };
@@ -73,35 +74,31 @@ export class ThreadChannel implements Channel {
     }
   }
 
-  start(path: string, metadata: readonly (readonly [string, string])[], listener: CallListener): ChannelCall {
+  start(
+    path: string,
+    headers: readonly string[],
+    request: Uint8Array | null,
+    listener: CallListener,
+  ): ChannelCall {
     const id = ++this.lastId;
-    const lane = this.lanes.get(path);
-    const call: OpenCall = {
-      id,
-      listener,
-      lane,
-      held: null,
-      bytes: 0,
-      isPaused: false,
-      unacknowledgedBytes: 0,
-    };
+    const frame = request && frameOf(request);
+    const lane = request === null ? undefined : this.laneOf(path, request);
+    const bytes = callBytes + (frame?.length ?? 0);
+    const call: OpenCall = { id, listener, lane, held: null, bytes, isPaused: false, unacknowledgedBytes: 0 };
+    const start: CallRequest = { kind: "start", id, path, headers, frame };
     this.calls.set(id, call);
     if (lane !== undefined && lane.sentBytes >= windowBytes) {
-      call.held = [];
+      call.held = start;
       lane.waiting.add(call);
+    } else {
+      if (lane !== undefined) lane.sentBytes += bytes;
+      this.send(start);
     }
-    this.request(call, { kind: "start", id, path, headers: metadata.flat() }, callBytes);
     return {
-      send: (message) => {
-        const frame = new Uint8Array(prefixBytes + message.length);
-        writeU32be(frame, 1, message.length);
-        frame.set(message, prefixBytes);
-        this.request(call, { kind: "message", id, frame }, frame.length);
-        if (path === range.path && call.held !== null) this.sortRead(call, message);
-      },
-      end: () => this.request(call, { kind: "end", id }, 0),
+      send: (message) => this.request(call, { kind: "message", id, frame: frameOf(message) }),
+      end: () => this.request(call, { kind: "end", id }),
       cancel: () => {
-        this.request(call, { kind: "cancel", id }, 0);
+        this.request(call, { kind: "cancel", id });
         this.remove(call);
       },
       setPaused: (isPaused) => {
@@ -133,24 +130,17 @@ export class ThreadChannel implements Channel {
     this.lanes.clear();
   }
 
-  private request(call: OpenCall, request: CallRequest, bytes: number): void {
-    if (!this.calls.has(call.id)) return;
-    call.bytes += bytes;
-    if (call.held !== null) {
-      call.held.push(request);
-      return;
-    }
-    if (call.lane !== undefined) call.lane.sentBytes += bytes;
-    this.send(request);
+  /** The member knows nothing of a call that still waits. */
+  private request(call: OpenCall, request: CallRequest): void {
+    if (call.held === null && this.calls.has(call.id)) this.send(request);
   }
 
   /** Makes a read wait only for its own kind, so that neither large ranges nor a lost quorum block the others. */
-  private sortRead(call: OpenCall, message: Uint8Array): void {
-    if (call.lane?.waiting.delete(call) !== true) return;
-    const { rangeEnd, serializable } = decode(RangeRequest, message);
-    call.lane = this.readLanes[(rangeEnd.length === 0 ? 0 : 2) + Number(serializable)] as Lane;
-    call.lane.waiting.add(call);
-    this.sendWaiting(call.lane);
+  private laneOf(path: string, request: Uint8Array): Lane | undefined {
+    const lane = this.lanes.get(path);
+    if (path !== range.path || lane === undefined || lane.sentBytes < windowBytes) return lane;
+    const { rangeEnd, serializable } = decode(RangeRequest, request);
+    return this.readLanes[(rangeEnd.length === 0 ? 0 : 2) + Number(serializable)];
   }
 
   /** Forgets a call, and sends those that waited for its room. Returns whether it was open. */
@@ -169,7 +159,7 @@ export class ThreadChannel implements Channel {
       const next = lane.next.next().value as OpenCall;
       lane.waiting.delete(next);
       lane.sentBytes += next.bytes;
-      for (const request of next.held ?? []) this.send(request);
+      if (next.held !== null) this.send(next.held);
       next.held = null;
     }
   }
@@ -179,4 +169,11 @@ export class ThreadChannel implements Channel {
     this.send({ kind: "consumed", id, bytes: call.unacknowledgedBytes });
     call.unacknowledgedBytes = 0;
   }
+}
+
+function frameOf(message: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(prefixBytes + message.length);
+  writeU32be(frame, 1, message.length);
+  frame.set(message, prefixBytes);
+  return frame;
 }

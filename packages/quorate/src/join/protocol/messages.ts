@@ -51,6 +51,8 @@ export type CallRequest = { readonly id: number } & (
       readonly kind: "start";
       readonly path: string;
       readonly headers: readonly string[];
+      /** The call's only request. It stands for a `message` and the `end`. */
+      readonly frame: Uint8Array | null;
       readonly peer?: string | undefined;
     }
   | { readonly kind: "message"; readonly frame: Uint8Array }
