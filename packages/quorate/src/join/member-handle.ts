@@ -13,14 +13,8 @@ import { keepUntilExit } from "./directory/closed-copy.ts";
 import { ThreadPipes } from "./pipes/thread-pipes.ts";
 import { type ClusterStatus, withoutMember } from "./protocol/cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./protocol/join-error.ts";
-import {
-  type FromThread,
-  Outbox,
-  type Ready,
-  type ScheduleSample,
-  type ThreadData,
-  type ToThread,
-} from "./protocol/messages.ts";
+import type { FromThread, Ready, ScheduleSample, ThreadData, ToThread } from "./protocol/messages.ts";
+import { Outbox } from "./protocol/outbox.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 
 /** A graceful stop takes less, even if its last upload times out, unless the disk hangs. The time for which the member stays for others does not count. */

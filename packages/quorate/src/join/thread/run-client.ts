@@ -14,7 +14,8 @@ import type { Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import type { ClusterStatus } from "../protocol/cluster-status.ts";
-import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
+import type { FromThread, ThreadData } from "../protocol/messages.ts";
+import type { Outbox } from "../protocol/outbox.ts";
 import { ClientRole } from "./client-role.ts";
 
 /** How the application's news reach the members. The role that the process has at the moment sets it. */

@@ -14,13 +14,8 @@ import { SharedDirectory } from "../directory/shared-directory.ts";
 import { LazyPipes } from "../pipes/lazy-pipes.ts";
 import { withoutMember } from "../protocol/cluster-status.ts";
 import { JoinError } from "../protocol/join-error.ts";
-import {
-  type FromThread,
-  Outbox,
-  type ScheduleSample,
-  type ThreadData,
-  type ToThread,
-} from "../protocol/messages.ts";
+import type { FromThread, ScheduleSample, ThreadData, ToThread } from "../protocol/messages.ts";
+import { Outbox } from "../protocol/outbox.ts";
 import type { OwnerContext } from "./run-owner.ts";
 
 /** An owner has no socket at the start and at the end of its life. One in another network or on another machine never has one here. */

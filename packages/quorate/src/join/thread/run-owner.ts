@@ -35,7 +35,8 @@ import { RecordWatch } from "../holds/process-record.ts";
 import { findRecordsOfFormat1 } from "../holds/record-migration.ts";
 import type { LazyPipes } from "../pipes/lazy-pipes.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
-import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
+import type { FromThread, ThreadData } from "../protocol/messages.ts";
+import type { Outbox } from "../protocol/outbox.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
 import { openTunnel, type Reports } from "./run-client.ts";
 
