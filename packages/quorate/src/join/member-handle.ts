@@ -14,7 +14,7 @@ import { ThreadPipes } from "./pipes/thread-pipes.ts";
 import { type ClusterStatus, withoutMember } from "./protocol/cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./protocol/join-error.ts";
 import type { FromThread, Ready, ScheduleSample, ThreadData, ToThread } from "./protocol/messages.ts";
-import { Outbox } from "./protocol/outbox.ts";
+import { messagesOf, Outbox } from "./protocol/outbox.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 
 /** A graceful stop takes less, even if its last upload times out, unless the disk hangs. The time for which the member stays for others does not count. */
@@ -85,10 +85,10 @@ export class MemberHandle {
     this.ready = ready.promise;
     this.failed = failed.promise;
     this.exited = new Promise((resolve) => worker.once("exit", resolve));
-    worker.on("message", (messages: unknown) => {
+    worker.on("message", (batch: unknown) => {
       // Under `node --watch`, Node reports the thread's imports on the same port.
-      if (!Array.isArray(messages)) return;
-      for (const message of messages as readonly FromThread[]) {
+      if (!Array.isArray(batch)) return;
+      for (const message of messagesOf(batch) as readonly FromThread[]) {
         if (message.kind === "pipe") this.pipes.receive(message);
         else if (message.kind === "ready") ready.resolve(message);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));

@@ -6,6 +6,7 @@ import type { Server } from "@quorate/daemon";
 import { RisingMap } from "@quorate/foundation";
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "../protocol/messages.ts";
+import { ownMemoryBytesMin } from "../protocol/outbox.ts";
 
 /** A stream's responses that the application has not taken yet. Beyond this, a watch falls behind and catches up from the store. */
 const windowBytes = 1024 * 1024;
@@ -56,8 +57,8 @@ class LocalWire implements CallWire {
 
   write(frame: Uint8Array): boolean {
     if (this.isClosed || this.isEnded) return true;
-    // A view would be sent with the whole buffer behind it.
-    this.send({ kind: "message", id: this.id, frame: new Uint8Array(frame) });
+    // Other streams may send the same frame.
+    this.send({ kind: "message", id: this.id, frame: forOutbox(frame) });
     this.bufferedBytes += frame.length;
     return this.bufferedBytes < windowBytes;
   }
@@ -68,7 +69,7 @@ class LocalWire implements CallWire {
     this.send({
       kind: "status",
       id: this.id,
-      frame: frame === null || frame.length === frame.buffer.byteLength ? frame : new Uint8Array(frame),
+      frame: frame === null || frame.length === frame.buffer.byteLength ? frame : forOutbox(frame),
       code,
       text,
     });
@@ -123,4 +124,9 @@ class LocalWire implements CallWire {
     // The call may be ending itself, or may not have been returned yet.
     queueMicrotask(() => this.receiver?.onClose());
   }
+}
+
+/** A frame that the outbox may take over. */
+function forOutbox(frame: Uint8Array): Uint8Array {
+  return frame.length < ownMemoryBytesMin ? frame : new Uint8Array(frame);
 }

@@ -25,6 +25,7 @@ import {
   type CallResponse,
   prefixBytes,
 } from "../protocol/messages.ts";
+import { ownMemoryBytesMin } from "../protocol/outbox.ts";
 
 type OpenCall = {
   readonly id: number;
@@ -172,7 +173,9 @@ export class ThreadChannel implements Channel {
 }
 
 function frameOf(message: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(prefixBytes + message.length);
+  const bytes = prefixBytes + message.length;
+  const frame = bytes < ownMemoryBytesMin ? Buffer.allocUnsafe(bytes) : Buffer.alloc(bytes);
+  frame[0] = 0;
   writeU32be(frame, 1, message.length);
   frame.set(message, prefixBytes);
   return frame;

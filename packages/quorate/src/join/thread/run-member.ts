@@ -15,7 +15,7 @@ import { LazyPipes } from "../pipes/lazy-pipes.ts";
 import { withoutMember } from "../protocol/cluster-status.ts";
 import { JoinError } from "../protocol/join-error.ts";
 import type { FromThread, ScheduleSample, ThreadData, ToThread } from "../protocol/messages.ts";
-import { Outbox } from "../protocol/outbox.ts";
+import { messagesOf, Outbox } from "../protocol/outbox.ts";
 import type { OwnerContext } from "./run-owner.ts";
 
 /** An owner has no socket at the start and at the end of its life. One in another network or on another machine never has one here. */
@@ -62,8 +62,8 @@ const context: OwnerContext = {
 const failureTimers = new Map<string, NodeJS.Timeout>();
 const loadOwner = () => import("./run-owner.ts");
 
-parentPort.on("message", (requests: readonly ToThread[]) => {
-  for (const request of requests) {
+parentPort.on("message", (batch: readonly unknown[]) => {
+  for (const request of messagesOf(batch) as readonly ToThread[]) {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
     else if (request.kind === "exit") exit();
