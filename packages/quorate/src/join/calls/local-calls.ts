@@ -39,7 +39,7 @@ export class LocalCalls {
 
 class LocalWire implements CallWire {
   receiver: CallReceiver | null = null;
-  bufferedBytes = 0;
+  private unacknowledgedBytes = 0;
   private readonly id: number;
   private readonly send: (response: CallResponse) => void;
   private readonly onClosed: () => void;
@@ -55,11 +55,21 @@ class LocalWire implements CallWire {
     this.onClosed = onClosed;
   }
 
+  /** What the application need not acknowledge yet counts as sent, like bytes in a socket's buffer. */
+  get bufferedBytes(): number {
+    return this.unacknowledgedBytes < acknowledgedBytesMin ? 0 : this.unacknowledgedBytes;
+  }
+
   write(frame: Uint8Array): boolean {
     if (this.isClosed || this.isEnded) return true;
+    this.unacknowledgedBytes += frame.length;
     // Other streams may send the same frame.
-    this.send({ kind: "message", id: this.id, frame: forOutbox(frame) });
-    this.bufferedBytes += frame.length;
+    this.send({
+      kind: "message",
+      id: this.id,
+      frame: forOutbox(frame),
+      isCreditDeferred: this.bufferedBytes === 0,
+    });
     return this.bufferedBytes < windowBytes;
   }
 
@@ -74,7 +84,7 @@ class LocalWire implements CallWire {
       text,
     });
     // A large response counts against the budget until the application has taken it.
-    if (frame !== null && frame.length >= acknowledgedBytesMin) this.bufferedBytes += frame.length;
+    if (frame !== null && frame.length >= acknowledgedBytesMin) this.unacknowledgedBytes += frame.length;
     else this.close();
   }
 
@@ -100,7 +110,7 @@ class LocalWire implements CallWire {
   receive(request: Exclude<CallRequest, { kind: "start" }>): void {
     if (request.kind === "cancel" || (this.isEnded && request.kind === "consumed")) this.close();
     else if (request.kind === "consumed") {
-      this.bufferedBytes -= request.bytes;
+      this.unacknowledgedBytes -= request.bytes;
       if (this.bufferedBytes < windowBytes) this.receiver?.onDrain();
     } else {
       this.inbox.push(request.kind === "message" ? request.frame : null);
@@ -119,7 +129,7 @@ class LocalWire implements CallWire {
 
   private close(): void {
     this.isClosed = true;
-    this.bufferedBytes = 0;
+    this.unacknowledgedBytes = 0;
     this.onClosed();
     // The call may be ending itself, or may not have been returned yet.
     queueMicrotask(() => this.receiver?.onClose());

@@ -37,6 +37,8 @@ type OpenCall = {
   readonly bytes: number;
   isPaused: boolean;
   unacknowledgedBytes: number;
+  /** Whether the member waits for the acknowledgement of those bytes. */
+  isCreditDue: boolean;
 };
 
 /** Calls that keep their order. `next` walks `waiting` once: a new iterator would pass every deleted entry again. */
@@ -85,7 +87,16 @@ export class ThreadChannel implements Channel {
     const frame = request && frameOf(request);
     const lane = request === null ? undefined : this.laneOf(path, request);
     const bytes = callBytes + (frame?.length ?? 0);
-    const call: OpenCall = { id, listener, lane, held: null, bytes, isPaused: false, unacknowledgedBytes: 0 };
+    const call: OpenCall = {
+      id,
+      listener,
+      lane,
+      held: null,
+      bytes,
+      isPaused: false,
+      unacknowledgedBytes: 0,
+      isCreditDue: false,
+    };
     const start: CallRequest = { kind: "start", id, path, headers, frame };
     this.calls.set(id, call);
     if (lane !== undefined && lane.sentBytes >= windowBytes) {
@@ -118,6 +129,7 @@ export class ThreadChannel implements Channel {
     if (frame !== null) call.listener.onMessage(frame.subarray(prefixBytes));
     if (response.kind === "message") {
       call.unacknowledgedBytes += response.frame.length;
+      call.isCreditDue ||= response.isCreditDeferred !== true;
       this.acknowledge(id, call);
     } else if (this.remove(call)) call.listener.onStatus(response.code, response.text);
   }
@@ -166,9 +178,10 @@ export class ThreadChannel implements Channel {
   }
 
   private acknowledge(id: number, call: OpenCall): void {
-    if (call.isPaused || call.unacknowledgedBytes === 0) return;
+    if (call.isPaused || !call.isCreditDue) return;
     this.send({ kind: "consumed", id, bytes: call.unacknowledgedBytes });
     call.unacknowledgedBytes = 0;
+    call.isCreditDue = false;
   }
 }
 

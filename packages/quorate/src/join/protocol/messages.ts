@@ -60,7 +60,12 @@ export type CallRequest = { readonly id: number } & (
 
 /** The member's part of a call. */
 export type CallResponse = { readonly id: number } & (
-  | { readonly kind: "message"; readonly frame: Uint8Array }
+  | {
+      readonly kind: "message";
+      readonly frame: Uint8Array;
+      /** `consumed` may wait for a later message, which spares the member's thread a wake-up. Links do not carry this. */
+      readonly isCreditDeferred?: boolean;
+    }
   | {
       readonly kind: "status";
       readonly frame: Uint8Array | null;
@@ -129,5 +134,5 @@ export type FromThread =
 /** Bytes before a gRPC message: a compression flag and the length. */
 export const prefixBytes = 5;
 
-/** The application acknowledges a call's last message from this size on. */
+/** The application acknowledges a call's last message from this size on, and a stream's messages when they add up to it. */
 export const acknowledgedBytesMin = 16 * 1024;

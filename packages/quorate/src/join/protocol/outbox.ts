@@ -6,7 +6,7 @@
  *
  * ```
  * "start"   · ID · frame · path · number of header strings · those strings
- * "message" · ID · frame
+ * "message" · ID · frame · whether its credit is deferred
  * "status"  · ID · frame                   only if the call has succeeded
  * ```
  *
@@ -59,6 +59,7 @@ function addAsRun(batch: unknown[], message: ToThread | FromThread): boolean {
   if (kind === "status" && message.code !== 0) return false;
   batch.push(kind, id, (Buffer.isBuffer(frame) ? frame : Buffer.from(frame)).toString("latin1"));
   if (kind === "start") batch.push(message.path, message.headers.length, ...message.headers);
+  if (kind === "message") batch.push("isCreditDeferred" in message && message.isCreditDeferred);
   return true;
 }
 
@@ -74,7 +75,7 @@ export function messagesOf(batch: readonly unknown[]): unknown[] {
     const id = batch[at++];
     const frame = Buffer.from(batch[at++] as string, "latin1");
     if (kind === "status") messages.push({ kind, id, frame, code: 0, text: "" });
-    else if (kind === "message") messages.push({ kind, id, frame });
+    else if (kind === "message") messages.push({ kind, id, frame, isCreditDeferred: batch[at++] });
     else {
       const path = batch[at++];
       const count = batch[at++] as number;
