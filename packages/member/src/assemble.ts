@@ -534,8 +534,8 @@ export class Gate {
       onUnreachable: (peer) => this.inner?.onUnreachable(peer),
       onSnapshotResult: (peer, ok) => this.inner?.onSnapshotResult(peer, ok),
       onSnapshotProgress: (peer, stored, total) => this.inner?.onSnapshotProgress(peer, stored, total),
-      onRequest: async (peer, kind, bytes, timeoutMs) => {
-        if (this.inner !== null) return this.inner.onRequest(peer, kind, bytes, timeoutMs);
+      onRequest: async (peer, kind, bytes, ...rest) => {
+        if (this.inner !== null) return this.inner.onRequest(peer, kind, bytes, ...rest);
         // This member's state is unknown until its log is open, so the requester must retry.
         if (kind === requestKind.freshness && this.bootstrap !== null)
           return encodeBootstrapResponse(this.bootstrap.answer(peer, decodeBootstrapRequest(bytes)));

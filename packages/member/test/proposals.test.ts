@@ -44,6 +44,31 @@ test("a write proposed at a follower is visible there at once, even to a stale r
   }
 });
 
+test("a follower's proposals need no response, and their requests end with the leader's append", async () => {
+  const cluster = await VirtualCluster.started();
+  await cluster.advance(300);
+  const [follower = assert.fail()] = cluster.followers();
+  let responses = 0;
+  cluster.onEnvelope = ({ kind, to }) =>
+    void (responses += Number(kind === "response" && to === follower.id));
+  const fromMs = cluster.clock.now();
+  // More than may wait for one leader's response.
+  for (let count = 1; count <= 100; count++) assert.equal(await cluster.propose(follower.name, "x"), count);
+  assert.equal(responses, 0);
+  assert.ok(cluster.clock.now() - fromMs < 2000);
+  assert.ok((follower.running.status().writeTimes?.commitMs ?? 0) > 0, "placed before it was applied");
+});
+
+test("a follower that receives no entries learns from a response where its proposal is", async () => {
+  const cluster = await VirtualCluster.started({ settings: { limits: { inflightMessagesMax: 1 } } });
+  const lead = await cluster.leader();
+  const [follower = assert.fail()] = cluster.followers();
+  cluster.loses = ({ to, lane }) => to === follower.id && lane === "bulk";
+  await cluster.propose(lead.name, "fills the window");
+  const error = await cluster.rejection(follower.running.propose(text("placed"), { timeoutMs: 300 }));
+  assert.match(String(error), /it is in the log at index/);
+});
+
 test("proposals over the limit get a definite error, and the others succeed", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { proposalsMax: 10 } } });
   for (const name of ["a", "b", "c"]) {

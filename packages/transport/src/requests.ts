@@ -41,13 +41,14 @@ export class RequestTable {
 
   /**
    * Registers a request and calls `send`, which returns whether it could queue it. `onTimeout` is called when the
-   * request times out, to remove it from its queue.
+   * request times out, to remove it from its queue. For `inferred`, see `RequestOptions`.
    */
   open(
     peer: NodeId,
     timeoutMs: number,
     send: (id: number) => boolean,
     onTimeout: (id: number) => void,
+    inferred?: Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     const count = this.count(peer);
     if (count >= this.pendingMax) {
@@ -63,6 +64,7 @@ export class RequestTable {
       const cancelTimer = setDeadline(this.clock, timeOut, timeoutMs);
       this.pending.set(id, { peer, resolve, reject, cancelTimer, carrier: null });
       this.counts.set(peer, count + 1);
+      void inferred?.then((bytes) => this.take(id)?.resolve(bytes));
       if (!send(id)) this.fail(id, "unreachable", `there is no connection to member ${peer}`);
     });
   }
@@ -130,6 +132,9 @@ export type RequestServerLimits = { readonly servedMax: number; readonly respons
 
 const utf8Encoder = new TextEncoder();
 
+/** Peers of an earlier protocol version wait for every response. */
+const inferringVersion = 8;
+
 /** Serves the requests of one peer: runs the member's handler, within bounds, and turns whatever happens into a response. */
 export class RequestServer {
   private readonly peer: NodeId;
@@ -141,9 +146,13 @@ export class RequestServer {
     this.limits = limits;
   }
 
-  /** Calls `respond` exactly once; immediately if too many requests are in progress. */
+  /**
+   * Calls `respond` once, unless the handler omits the response; immediately if too many requests are in progress. `version` is the
+   * protocol version of the request's connection.
+   */
   serve(
     request: RequestPayload,
+    version: number,
     handlers: TransportHandlers,
     respond: (response: ResponsePayload) => void,
   ): void {
@@ -155,12 +164,14 @@ export class RequestServer {
       return;
     }
     this.served++;
-    const end = (response: ResponsePayload): void => {
+    const end = (response: ResponsePayload | null): void => {
       this.served--;
-      respond(response);
+      if (response !== null) respond(response);
     };
-    handlers.onRequest(this.peer, request.kind, request.bytes, request.timeoutMs).then(
-      (bytes) => end(this.answer(id, bytes)),
+    let isOmitted = false;
+    const omit = version < inferringVersion ? undefined : (): void => void (isOmitted = true);
+    handlers.onRequest(this.peer, request.kind, request.bytes, request.timeoutMs, omit).then(
+      (bytes) => end(isOmitted ? null : this.answer(id, bytes)),
       (error: unknown) => end(explain(id, error)),
     );
   }

@@ -28,8 +28,17 @@ export type TransportHandlers = {
   /**
    * Handles a request. Rejecting with a TransportError `refused` gives the caller a definite error, and so guarantees
    * that nothing was done. Any other rejection becomes `failed` with its message, which is indefinite.
+   *
+   * A handler calls `omitResponse`, if the transport passes it, when its caller will infer the response from other messages. An error is
+   * sent regardless.
    */
-  onRequest(peer: NodeId, kind: number, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+  onRequest(
+    peer: NodeId,
+    kind: number,
+    bytes: Uint8Array,
+    timeoutMs: number,
+    omitResponse?: () => void,
+  ): Promise<Uint8Array>;
   /**
    * Handles an inquiry, the only request that a process without a member identity may send. Optional. The message of
    * any failure, including a TransportError `refused`, reaches the caller.
@@ -50,6 +59,8 @@ export type TransportHandlers = {
 export type RequestOptions = {
   /** How long to wait for the response; the transport's default if absent. */
   readonly timeoutMs?: number;
+  /** Ends the request in place of a response that the peer may omit. Must not reject. @internal */
+  readonly inferred?: Promise<Uint8Array>;
 };
 
 /** One lane's queue towards a peer. */

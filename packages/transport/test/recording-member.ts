@@ -60,7 +60,7 @@ export class RecordingMember implements TransportHandlers {
     this.progress.push(storedBytes);
   }
 
-  onRequest(peer: NodeId, kind: number, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    return this.handler(peer, kind, bytes, timeoutMs);
+  onRequest(...request: Parameters<RequestHandler>): Promise<Uint8Array> {
+    return this.handler(...request);
   }
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { iterations, until } from "@quorate/testkit";
 import { remedyOf } from "../src/connections/admission.ts";
+import { TransportError } from "../src/transport-error.ts";
 import { FrameType, frameHeaderBytes } from "../src/wire/frame.ts";
 import { handshakeBytesMax } from "../src/wire/handshake.ts";
 import { Lane } from "../src/wire/lane.ts";
@@ -155,6 +156,26 @@ describe("TCP admission", () => {
       [2, 3].map((id) => one.transport.stats(id)?.protocolVersion),
       [7, 8],
     );
+  });
+
+  test("a response is omitted only for a peer after 0.7.0, and an error never", {}, async (network, one) => {
+    const [old, current] = [await network.add(2, { versions: { min: 6, max: 7 } }), await network.add(3)];
+    for (const { transport } of [old, current]) transport.setPeers(new Map([[1, [one.address]]]));
+    await until(() => [old, current].every(({ transport }) => transport.stats(1)?.connected === true));
+    one.handler = async (_peer, kind, bytes, _timeoutMs, omitResponse) => {
+      omitResponse?.();
+      if (kind === 2) throw new TransportError("refused", "no", false);
+      return bytes;
+    };
+    const [sent, own] = [Uint8Array.of(1), Uint8Array.of(2)];
+    assert.deepEqual([...(await old.transport.request(1, 1, sent))], [1]);
+    const { promise: inferred, resolve } = Promise.withResolvers<Uint8Array>();
+    const response = current.transport.request(1, 1, sent, { inferred });
+    // The error follows where the response would be.
+    await assert.rejects(current.transport.request(1, 2, sent), { code: "refused", indefinite: false });
+    resolve(own);
+    assert.equal(await response, own);
+    assert.equal(current.transport.stats(1)?.requestsPending, 0);
   });
 
   test("garbage closes the connection at its first byte", {}, async (_network, one, dial) => {

@@ -188,8 +188,10 @@ export class PeerServer {
       onSnapshotResult: (peer, ok) => this.engine.reportSnapshot(peer, ok),
       onSnapshotProgress: () => undefined,
       // Proposals are frequent, and create their own promise.
-      onRequest: (peer, kind, bytes) =>
-        kind === requestKind.propose ? this.answerProposals(peer, bytes) : this.answer(peer, kind, bytes),
+      onRequest: (peer, kind, bytes, _timeoutMs, omitResponse) =>
+        kind === requestKind.propose
+          ? this.answerProposals(peer, bytes, omitResponse)
+          : this.answer(peer, kind, bytes),
       onInquiry: async (bytes) =>
         (await this.answerOperator(bytes)) ??
         (await this.management.answerInquiry(bytes)) ??
@@ -306,7 +308,7 @@ export class PeerServer {
     return this.engine.node.role === Role.leader && known !== undefined && known.match > 0;
   }
 
-  private answerProposals(peer: NodeId, bytes: Uint8Array): Promise<Uint8Array> {
+  private answerProposals(peer: NodeId, bytes: Uint8Array, omitResponse?: () => void): Promise<Uint8Array> {
     if (!this.engine.isRunning || this.engine.conditions.isIsolated) {
       return Promise.resolve(
         encodePlacement(definiteError("stopped", "this member is not accepting proposals")),
@@ -318,7 +320,8 @@ export class PeerServer {
       const answer = (placement: Parameters<typeof encodePlacement>[0]): void =>
         resolve(encodePlacement(placement));
       engine.spaceGate.passProposals(batch, () => {
-        if (engine.isRunning) engine.proposals.takeRemote({ peer, term, batch, carried, answer });
+        if (engine.isRunning)
+          engine.proposals.takeRemote({ peer, term, batch, carried, answer, omitResponse });
         else answer(definiteError("stopped", "this member is not accepting proposals"));
       });
     });

@@ -506,6 +506,7 @@ export class Engine implements LoopContext {
     for (const message of inbox) {
       this.progress.noteMessage(message, nowMs);
       this.batcher.noteMessage(message);
+      this.proposals.noteEntries(message.entries);
       if (tracer !== null) tracer.receive(message);
       const admitted = this.tailGuard.filter(message);
       if (admitted !== null) this.check(this.node.step(admitted));

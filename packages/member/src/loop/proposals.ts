@@ -7,15 +7,32 @@
  * that a leader assigned to it, or by an entry of a later term than the one in which it was sent. A leader accepts a
  * proposal only in the term that its sender names, and terms in the log never decrease (Raft §5.3), so the last two
  * prove that it can never be committed.
+ *
+ * A leader omits its response to forwarded proposals if it sends their entries to the proposer at once, because those show the same
+ * placement. It always sends an error.
  */
 
 import { errorMessage, RisingMap } from "@quorate/foundation";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import { FormatError } from "@quorate/foundation/record-reader";
-import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
+import {
+  type ConfChangeV2,
+  type Entry,
+  EntryType,
+  type NodeId,
+  none,
+  ProgressState,
+  Role,
+} from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import { checkBytes } from "../given-bytes.ts";
-import { decodePlacement, encodeProposals, type Placement, requestKind } from "../peer-requests.ts";
+import {
+  decodePlacement,
+  encodePlacement,
+  encodeProposals,
+  type Placement,
+  requestKind,
+} from "../peer-requests.ts";
 import { decodeEnvelope, type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";
 import type { AppendBatcher } from "./append-batcher.ts";
@@ -37,6 +54,8 @@ export type RemoteBatch = {
   /** For this member's tracer. */
   readonly carried: Uint8Array | null;
   readonly answer: (placement: Placement | MemberError) => void;
+  /** Undefined if the peer needs a response in any case. */
+  readonly omitResponse: (() => void) | undefined;
 };
 
 /** The size of a batch in bytes: small enough not to delay an iteration, and large enough to justify a message. */
@@ -72,6 +91,8 @@ export class Proposals {
   private waiting: Outgoing[] = [];
   private remote: RemoteBatch[] = [];
   private route: Route = { lead: none, term: 0, inFlight: 0 };
+  /** Ends the request of a forwarded batch with a placement, by the batch's first serial number. */
+  private readonly unplaced = new Map<number, (response: Uint8Array) => void>();
   /** A member that has just denied being the leader. It is not tried again until the core has newer information. */
   private avoided: { readonly lead: NodeId; readonly term: number } | null = null;
 
@@ -229,6 +250,15 @@ export class Proposals {
     else if (node.lead !== none) this.forwardAll(node.lead);
   }
 
+  /** Infers the placement of forwarded batches from a leader's entries. */
+  noteEntries(entries: readonly Entry[]): void {
+    if (this.unplaced.size === 0) return;
+    for (const entry of entries) {
+      const origin = originOf(entry);
+      if (origin !== null && this.isOwn(origin)) this.unplaced.get(origin.serial)?.(encodePlacement(entry));
+    }
+  }
+
   /** Settles what an applied entry settles. */
   settle(applied: Applied): void {
     const { origin } = applied;
@@ -267,7 +297,7 @@ export class Proposals {
     if (this.remote.length === 0) return;
     const { remote } = this;
     this.remote = [];
-    for (const { peer, term, batch, carried, answer } of remote) {
+    for (const { peer, term, batch, carried, answer, omitResponse } of remote) {
       const { node, tracer } = this.loop;
       if (node.role !== Role.leader || node.term !== term) {
         answer(definiteError("no-leader", `this member is not the leader in term ${term}`));
@@ -283,8 +313,15 @@ export class Proposals {
       if (!batch.every((data) => this.loop.replica.isControl(data)))
         this.batcher.noteProposed(peer, index, node.lastIndex);
       if (tracer !== null && carried !== null) tracer.accept(carried, index);
+      if (batch.length > 0 && this.isSentWholeLog(peer)) omitResponse?.();
       answer({ index, term: node.term });
     }
+  }
+
+  private isSentWholeLog(peer: NodeId): boolean {
+    const { progress, lastIndex } = this.loop.node.status();
+    const known = progress.get(peer);
+    return known?.state === ProgressState.replicate && known.next > lastIndex;
   }
 
   private appendOwn(): void {
@@ -343,6 +380,8 @@ export class Proposals {
     const { lead, term } = route;
     route.inFlight++;
     for (const { serial } of batch) this.table.noteSent(serial, term);
+    const firstSerial = batch[0]?.serial ?? 0;
+    const inferred = new Promise<Uint8Array>((resolve) => this.unplaced.set(firstSerial, resolve));
     let answer: Placement | MemberError;
     try {
       const bytes = encodeProposals(
@@ -350,12 +389,13 @@ export class Proposals {
         batch.map(({ data }) => data),
         tracer === null ? null : tracer.forward(batch.map(({ serial }) => serial)),
       );
-      const timeoutMs = limits.requestTimeoutMs;
-      answer = decodePlacement(await transport.request(lead, requestKind.propose, bytes, { timeoutMs }));
+      const options = { timeoutMs: limits.requestTimeoutMs, inferred };
+      answer = decodePlacement(await transport.request(lead, requestKind.propose, bytes, options));
     } catch (error) {
       answer = forwardError(error);
     } finally {
       route.inFlight--;
+      this.unplaced.delete(firstSerial);
     }
     this.takeAnswer(lead, term, batch, answer);
     if (this.waiting.length > 0) this.loop.wake();
@@ -404,6 +444,16 @@ export class Proposals {
     if (count === this.waiting.length) this.waiting = [];
     else this.waiting.splice(0, count);
     return batch;
+  }
+}
+
+function originOf({ type, data }: Entry): Origin | null {
+  try {
+    return type === EntryType.normal && data.length > 0 ? decodeEnvelope(data).origin : null;
+  } catch (error) {
+    // Apply reports an entry that this member cannot read.
+    if (error instanceof FormatError) return null;
+    throw error;
   }
 }
 

@@ -286,6 +286,7 @@ export class TcpTransport implements Transport {
       timeoutMs,
       (requestId) => peer.sendRequest(requestId, requestPieces({ id: requestId, kind, timeoutMs, bytes })),
       (requestId) => peer.forgetRequest(requestId),
+      options.inferred,
     );
   }
 
