@@ -175,6 +175,19 @@ export class Member<Result> {
     this.engine.proposals.resolver = resolver;
   }
 
+  /**
+   * Lets this member receive other members' writes up to a heartbeat late while `hasWatchers` returns false. Call {@link endLag}
+   * when that changes to true. @internal
+   */
+  allowLag(hasWatchers: () => boolean): void {
+    this.engine.lagConsent.hasWatchers = hasWatchers;
+  }
+
+  /** Brings this follower up to date at once, or all followers of this leader. @internal */
+  endLag(): void {
+    this.engine.endLag();
+  }
+
   /** The fence is checked again at the end, because the process may have been paused in between. */
   private fenced<Value>(call: () => Promise<Value>): () => Promise<Value> {
     const { engine } = this;

@@ -176,6 +176,7 @@ export class StoreMember {
     );
     this.spaceQueue = new SpaceQueue(member.spaceGate, store, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
+    member.allowLag(() => this.pump.hasWatches);
     this.lessor = new Lessor({
       member,
       store,
@@ -590,7 +591,13 @@ export class StoreMember {
    * returns null, or schedule another poll yourself. Returns null if the range is empty.
    */
   watch(request: WatchRequest, onReady: () => void, owner: WatchOwner = "client"): OpenWatch | null {
-    const open = this.pump.watch(request, onReady, owner);
+    const { member } = this;
+    const announce = (): void => {
+      if (member.isLeader) member.endLag();
+      onReady();
+    };
+    const open = this.pump.watch(request, owner === "settings" ? announce : onReady, owner);
+    if (owner !== "settings" && !member.isLeader) member.endLag();
     return open !== null && owner === "client" ? (this.archiveGate?.watch(open, onReady) ?? open) : open;
   }
 

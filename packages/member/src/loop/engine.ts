@@ -44,6 +44,7 @@ import { SpaceGate } from "./disk-space/space-gate.ts";
 import { VolumeMonitor } from "./disk-space/volume-monitor.ts";
 import { HeartbeatWatch } from "./heartbeat-watch.ts";
 import { IncarnationGuard } from "./incarnation-guard.ts";
+import { LagConsent } from "./lag-consent.ts";
 import { LeadershipWatch } from "./leadership-watch.ts";
 import type { LinkErrors } from "./link-errors.ts";
 import { LogWriter, type WriteReport } from "./log-writer.ts";
@@ -105,6 +106,7 @@ export class Engine implements LoopContext {
   readonly spaceGate: SpaceGate;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
+  readonly lagConsent: LagConsent;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
   private readonly appendThrottle: AppendThrottle;
@@ -167,6 +169,7 @@ export class Engine implements LoopContext {
     this.batcher = new AppendBatcher(clock, this.node, deps.limits.messageBytesMax, (messages) =>
       this.transport.send(messages),
     );
+    this.lagConsent = new LagConsent(clock, this.node);
     this.conditions = new Conditions(this, {
       refuse: (error) => this.refuseWaiting(error),
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, deps.limits.requestTimeoutMs),
@@ -296,6 +299,7 @@ export class Engine implements LoopContext {
    */
   read<Value>(run: () => Value, consistency: Consistency | "round", timeoutMs?: number): Promise<Value> {
     this.checkRunning();
+    this.lagConsent.withhold();
     const isStale = consistency === "stale";
     if (isStale && this.recovery.isDone) return Promise.resolve(run());
     const refusal = isStale ? null : this.conditions.refusal();
@@ -321,6 +325,13 @@ export class Engine implements LoopContext {
         );
       this.wake();
     });
+  }
+
+  /** Brings this follower up to date at once, or all followers of this leader. */
+  endLag(): void {
+    if (!this.isRunning) return;
+    if (this.node.role === Role.leader) this.batcher.endLag();
+    else this.send(this.lagConsent.withdraw());
   }
 
   /** Rejects the calls that wait for a leader, because there is no quorum. */
@@ -425,7 +436,7 @@ export class Engine implements LoopContext {
     if (this.tracer !== null) this.tracer.send(messages);
     const marked = this.incarnationGuard.mark(messages, this.transport.deliversClusterIncarnation === true);
     this.heartbeats.note(messages, this.now);
-    this.batcher.send(marked);
+    this.batcher.send(this.lagConsent.mark(marked));
   }
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {

@@ -133,8 +133,12 @@ export class ConsistentNamespaces {
 
   constructor(deps: ConsistentNamespacesDeps) {
     this.deps = deps;
-    this.settings = new KeyMirror(deps.storeMember, deps.clock, namespacesPrefix, (key, kv) =>
-      this.noteMode(key.slice(namespacesPrefix.length), kv),
+    this.settings = new KeyMirror(
+      deps.storeMember,
+      deps.clock,
+      namespacesPrefix,
+      (key, kv) => this.noteMode(key.slice(namespacesPrefix.length), kv),
+      "settings",
     );
   }
 
