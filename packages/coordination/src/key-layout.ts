@@ -73,14 +73,24 @@ export function counterImportKey(prefix: string, name: string): string {
   return `${prefix}counter//imported/${escapeName(name)}`;
 }
 
+/** The start of a rate limit's counters and claims in one window, after the limit's name. */
+export function windowPrefix(startMs: number, lengthMs: number): string {
+  return `${startMs}-${lengthMs}/`;
+}
+
+/** The start of the claims of shares. No escaped key has a lone percent sign. */
+export function claimPrefix(startMs: number, lengthMs: number): string {
+  return `${windowPrefix(startMs, lengthMs)}%shares/`;
+}
+
 /** The start of a rate limit's counters for one key in one window, after the limit's name. */
 export function counterPrefix(startMs: number, lengthMs: number, key: string): string {
-  return `${startMs}-${lengthMs}/${escapeName(key)}/`;
+  return `${windowPrefix(startMs, lengthMs)}${escapeName(key)}/`;
 }
 
 /** Reverses {@link counterPrefix}; null for any other key. */
 export function readCounterKey(rest: string): { startMs: number; lengthMs: number; key: string } | null {
-  const [, start, length, key] = /^(\d{1,15})-(\d{1,15})\/([^/]*)/.exec(rest) ?? [];
+  const [, start, length, key] = /^(\d{1,15})-(\d{1,15})\/(?!%s)([^/]*)/.exec(rest) ?? [];
   return key === undefined
     ? null
     : { startMs: Number(start), lengthMs: Number(length), key: unescapeName(key) };

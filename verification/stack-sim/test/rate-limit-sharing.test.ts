@@ -146,6 +146,7 @@ test("rate limit: a program that uses one name with two windows charges each onc
 const stored = {
   returned: '{"version":1,"keys":["alice"]}',
   window: '{"version":1,"windowMs":60000,"limit":2}',
+  windowWithShares: '{"version":1,"windowMs":60000,"limit":2,"shares":1}',
 };
 
 test("rate limit: a limiter writes format 1 of its registration and of its notice", () =>
@@ -159,7 +160,7 @@ test("rate limit: a limiter writes format 1 of its registration and of its notic
     assert.deepEqual(
       written.map((each) => [each.keyText().split("/").at(-1), each.text()]),
       [
-        ["window", stored.window],
+        ["window", stored.windowWithShares],
         ["returned", stored.returned],
       ],
     );

@@ -81,6 +81,8 @@ export class QuorateStore {
     try {
       this.limiter = this.createLimiter(limit, windowMs);
       this.limiter?.pool.allowEviction();
+      // The middleware compares the count with a key's own limit, which may be below a share.
+      if (this.hasLimitFunction) this.limiter?.pool.declineShares();
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;

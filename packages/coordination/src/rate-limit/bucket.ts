@@ -46,6 +46,13 @@ export type Bucket = {
   ownRevision: number;
   /** The revision at which a replica last returned credits of the key; 0 if none has. */
   returnedRevision: number;
+  /** What this replica's share has given to the key, which `used` leaves out. */
+  shared: number;
+  /** The part of `taken` that covers the shares of others, and the latest claim that this replica has covered. */
+  covered: number;
+  coveredRevision: number;
+  /** Until when a rejection waits for the return of those shares; null before the first. */
+  recallEndMs: number | null;
   waiting: Request[];
 };
 
@@ -69,7 +76,13 @@ export function newBucket(key: string, startMs: number): Bucket {
     available: 0,
     used: 0,
     owed: 0,
-    ...{ excess: 0, ownRevision: 0, returnedRevision: 0 },
+    excess: 0,
+    ownRevision: 0,
+    returnedRevision: 0,
+    shared: 0,
+    covered: 0,
+    coveredRevision: 0,
+    recallEndMs: null,
     waiting: [],
   };
 }
@@ -108,7 +121,7 @@ export function giveUp(bucket: Bucket): number {
 }
 
 export function batchOf(
-  { waiting, available, used, taken }: Bucket,
+  { waiting, available, used, shared, taken }: Bucket,
   limit: number,
   batchSize: number,
 ): number {
@@ -122,13 +135,22 @@ export function batchOf(
   let needed = 0;
   for (const { cost } of waiting) if (needed + cost <= available + untaken) needed += cost;
   if (needed <= available) return 0;
-  const inAdvance = Math.min(batchSize, used, Math.ceil(untaken / 8));
+  const doubled = used > 0 || shared === 0 ? used + shared : restOfBatch(shared, batchSize);
+  const inAdvance = Math.min(batchSize, doubled, Math.ceil(untaken / 8));
   return Math.min(untaken, Math.max(needed - available, inAdvance));
+}
+
+/** What doubling batches would have left after so many credits. The first batch after a share takes this, so that it strands no more. */
+function restOfBatch(used: number, batchSize: number): number {
+  let taken = 1;
+  while (taken <= used) taken += Math.min(batchSize, taken);
+  return taken - used;
 }
 
 /** A response below the revision that was seen before its request comes from a store that issues revisions again, as a restored etcd does. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
-  if (revision < seenRevision) Object.assign(bucket, noCredits, { revision: 0, returnedRevision: 0 });
+  if (revision < seenRevision)
+    Object.assign(bucket, noCredits, { revision: 0, returnedRevision: 0, coveredRevision: 0 });
 }
 
 /** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's credits. */

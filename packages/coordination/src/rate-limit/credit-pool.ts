@@ -8,11 +8,15 @@
  *
  * A replica lowers its number to return credits, and names the keys in a notice that the others watch. So a used-up key is
  * rejected from memory until there is a reason to read it again.
+ *
+ * A key's first credits come from the replica's share of the window, which needs no write. The package's README has the rules.
  */
 
+import { ClientError } from "@quorate/etcd-client/error";
 import { range } from "@quorate/etcd-client/kv";
 import { op } from "@quorate/etcd-client/operation";
 import { beginTxn } from "@quorate/etcd-client/txn";
+import { pause } from "@quorate/foundation";
 import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { counterPrefix } from "../key-layout.ts";
@@ -25,13 +29,20 @@ import {
   remainingOf,
 } from "./bucket.ts";
 import { Notices } from "./notices.ts";
-import type { PoolSettings } from "./pool-context.ts";
+import { OwnShares } from "./own-shares.ts";
+import type { PoolContext, PoolSettings } from "./pool-context.ts";
 import { Refill } from "./refill.ts";
 import { RefillQueue } from "./refill-queue.ts";
+import { ShareClaims } from "./share-claims.ts";
+import { ShareWriter } from "./share-writer.ts";
 import { WaitingRequests } from "./waiting-requests.ts";
 import { WindowBuckets } from "./window-buckets.ts";
 import { WindowLease } from "./window-lease.ts";
 import type { WindowRegistry } from "./window-registry.ts";
+
+/** How long a key's rejections wait for the holders of its shares, within half of `timeoutMs`, and the pauses between their reads. */
+const recallMsMax = 1_000;
+const recallPauseMs = { first: 5, last: 160 } as const;
 
 /** One limit with one length of window, on one replica. Its methods take keys in their stored form. */
 export class CreditPool {
@@ -43,6 +54,9 @@ export class CreditPool {
   private readonly lease: WindowLease;
   private readonly notices: Notices;
   private readonly refill: Refill;
+  private readonly shares: OwnShares;
+  private readonly shareWriter: ShareWriter;
+  private readonly context: PoolContext;
 
   constructor(coordinator: Coordinator, settings: PoolSettings, registry: WindowRegistry | null) {
     const context = { coordinator, settings, registry };
@@ -51,16 +65,20 @@ export class CreditPool {
     this.registry = registry;
     const returnLater = (bucket: Bucket): void => this.refill.returnLater(bucket);
     const queue = new RefillQueue();
-    this.buckets = new WindowBuckets(context, returnLater);
+    this.context = context;
+    this.shares = new OwnShares(context, () => this.shareWriter.start());
+    this.buckets = new WindowBuckets(context, this.shares, returnLater);
     this.requests = new WaitingRequests(context, this.buckets, queue);
     this.lease = new WindowLease(context);
-    this.notices = new Notices(context, this.buckets, {
-      isRefilling: () => this.requests.isWriting,
+    this.notices = new Notices(context, this.buckets, this.shares, {
+      isBusy: () => this.shareWriter.isBusy() || this.requests.isWriting,
       onExcess: returnLater,
-      onClose: () => this.refill.stop(),
+      onClose: async () => void (await Promise.all([this.refill.stop(), this.shareWriter.stop()])),
     });
-    const { buckets, requests, lease, notices } = this;
-    this.refill = new Refill(context, { buckets, queue, requests, lease, notices });
+    const { buckets, requests, lease, notices, shares } = this;
+    const shareWriter = new ShareWriter(context, { shares, lease, notices });
+    this.shareWriter = shareWriter;
+    this.refill = new Refill(context, { buckets, queue, requests, lease, notices, shares, shareWriter });
   }
 
   /** Whether the notices and registrations of other replicas arrive. */
@@ -73,7 +91,16 @@ export class CreditPool {
     this.buckets.evictsKeys = true;
   }
 
-  consume(stored: string, cost: number): RateLimitResult | Promise<RateLimitResult> {
+  /** Claims no shares, so that each key's first decision knows what the other replicas have taken. */
+  declineShares(): void {
+    this.shareWriter.decline();
+  }
+
+  consume(
+    stored: string,
+    cost: number,
+    pauseMs: number = recallPauseMs.first,
+  ): RateLimitResult | Promise<RateLimitResult> {
     const { buckets } = this;
     const current = buckets.current();
     if (buckets.isFull) buckets.makeRoom(stored);
@@ -82,15 +109,22 @@ export class CreditPool {
     if (decision !== null && (decision.isAllowed || !this.mayHaveReturns(bucket))) return decision;
     const result = this.requests.add(bucket, cost);
     this.refill.start();
-    return result;
+    return result.then(async (decided) => {
+      const known = buckets.find(stored);
+      if (decided.isAllowed || known === undefined || !this.awaitsShares(known)) return decided;
+      await pause(this.coordinator.clock, pauseMs, this.coordinator.caller.lifetime);
+      return this.consume(stored, cost, Math.min(2 * pauseMs, recallPauseMs.last));
+    });
   }
 
   /** The rejection of a request, if this replica can tell from memory. */
   knownRejection(stored: string, cost: number): RateLimitResult | null {
     const bucket = this.buckets.current().get(stored);
-    if (bucket === undefined || bucket.waiting.length > 0 || this.mayHaveReturns(bucket)) return null;
+    if (bucket === undefined || bucket.waiting.length > 0) return null;
     const remaining = bucket.available + Math.max(0, this.settings.limit - bucket.taken);
-    return cost > remaining ? this.buckets.resultOf(false, remaining, bucket.startMs) : null;
+    return cost > remaining && !this.mayHaveReturns(bucket)
+      ? this.buckets.resultOf(false, remaining, bucket.startMs)
+      : null;
   }
 
   async peek(stored: string): Promise<RateLimitResult> {
@@ -104,20 +138,25 @@ export class CreditPool {
     const registry = this.isWatching ? null : this.registry;
     const seenRevision = registry?.revision ?? 0;
     const options = { timeoutMs: this.settings.timeoutMs };
-    const [found, registered] = await Promise.all([
-      range(caller, { prefix }, options),
+    const [read, registered] = await Promise.all([
+      beginTxn(caller)
+        .do(op.range({ prefix }), op.range({ prefix: new ShareClaims(this.context, startMs).prefix }))
+        .commit({ ...options, repeatable: true }),
       registry && range(caller, { prefix: registry.prefix }, options),
     ]).catch((error: unknown) => {
       throw explain(error, this.settings.subject);
     });
     if (registered !== null) registry?.load(registered.keyValues, registered.revision, seenRevision);
-    let [taken, takenHere] = [0, 0];
-    for (const keyValue of found.keyValues) {
-      const credits = readTaken(keyValue.text(), limit);
-      taken += credits;
-      if (keyValue.keyText() === prefix + this.lease.taker) takenHere = credits;
-    }
-    const remaining = remainingOf(buckets.get(stored), { taken, takenHere, revision: found.revision }, limit);
+    if (!read.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
+    const [{ keyValues }, claimed] = read.results;
+    const { taker } = this.lease;
+    const claims = new ShareClaims(this.context, startMs, claimed.keyValues);
+    const share = this.shares.find(startMs);
+    const own = share === undefined ? null : { taker, used: share.uses.get(stored)?.used ?? 0 };
+    const taken = claims.tally(prefix, keyValues, own).taken + claims.hiddenFrom(prefix, keyValues, own);
+    const ownKey = keyValues.find((keyValue) => keyValue.keyText() === prefix + taker);
+    const takenHere = ownKey === undefined ? 0 : readTaken(ownKey.text(), limit);
+    const remaining = remainingOf(buckets.get(stored), { taken, takenHere, revision: read.revision }, limit);
     return this.buckets.resultOf(remaining > 0, remaining, startMs);
   }
 
@@ -125,10 +164,13 @@ export class CreditPool {
     const { buckets } = this;
     if (buckets.current().size > 0 && buckets.hasEvicted && buckets.isFull) buckets.makeRoom(stored);
     const bucket = buckets.hasEvicted ? buckets.bucketOf(stored) : buckets.find(stored);
+    const credits = Math.min(cost, bucket?.used ?? 0);
+    const shared = this.shares.refund(buckets.startMs, stored, cost - credits);
     if (bucket === undefined) return;
-    const credits = Math.min(cost, bucket.used);
-    if (buckets.hasEvicted && credits < cost) {
-      bucket.owed += cost - credits;
+    bucket.taken = Math.max(0, bucket.taken - shared);
+    if (shared > 0 && bucket.excess > 0) this.refill.returnLater(bucket);
+    if (buckets.hasEvicted && credits + shared < cost) {
+      bucket.owed += cost - credits - shared;
       this.refill.returnLater(bucket);
     } else if (credits === 0) return;
     bucket.used -= credits;
@@ -158,7 +200,18 @@ export class CreditPool {
     }
   }
 
-  private mayHaveReturns({ revision, returnedRevision }: Bucket): boolean {
-    return returnedRevision > revision && this.requests.outageError() === null;
+  private mayHaveReturns(bucket: Bucket): boolean {
+    return (
+      (bucket.returnedRevision > bucket.revision && this.requests.outageError() === null) ||
+      this.awaitsShares(bucket)
+    );
+  }
+
+  /** Whether a rejection must wait for covered shares. Only the first ones of a key do, because a holder may have crashed. */
+  private awaitsShares(bucket: Bucket): boolean {
+    if (bucket.covered === 0 || this.requests.outageError() !== null) return false;
+    const nowMs = this.coordinator.clock.now();
+    bucket.recallEndMs ??= nowMs + Math.min(recallMsMax, this.settings.timeoutMs / 2);
+    return nowMs < bucket.recallEndMs;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What the replicas of a rate limit report to each other: returned credits, resets, and the registrations of their windows.
+ * What the replicas of a rate limit report to each other: returned credits, recalled shares, resets, and the registrations of their windows.
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
@@ -10,6 +10,7 @@ import { pause } from "@quorate/foundation";
 import type { Coordinator } from "../coordinator.ts";
 import { fieldsOf } from "../key-layout.ts";
 import type { Bucket } from "./bucket.ts";
+import type { OwnShares } from "./own-shares.ts";
 import type { PoolContext, PoolSettings } from "./pool-context.ts";
 import type { WindowBuckets } from "./window-buckets.ts";
 import type { WindowRegistry } from "./window-registry.ts";
@@ -21,7 +22,8 @@ const idleCheckMsMax = 60_000;
 
 /** What the watch needs of the pool's refill. */
 export type NoticeListener = {
-  isRefilling(): boolean;
+  /** Whether the pool writes, or holds a share. */
+  isBusy(): boolean;
   /** Another replica has returned credits, which the excess of this bucket hides. */
   onExcess(bucket: Bucket): void;
   /** The client closes while the pool is in use. Never rejects. */
@@ -36,18 +38,21 @@ export class Notices {
   private readonly settings: PoolSettings;
   private readonly registry: WindowRegistry | null;
   private readonly buckets: WindowBuckets;
+  private readonly shares: OwnShares;
   private readonly listener: NoticeListener;
   private registeredLease = 0n;
 
   constructor(
     { coordinator, settings, registry }: PoolContext,
     buckets: WindowBuckets,
+    shares: OwnShares,
     listener: NoticeListener,
   ) {
     this.coordinator = coordinator;
     this.settings = settings;
     this.registry = registry;
     this.buckets = buckets;
+    this.shares = shares;
     this.listener = listener;
   }
 
@@ -56,19 +61,38 @@ export class Notices {
     return lease === this.registeredLease && this.isWatching;
   }
 
-  noteRegistered(lease: bigint): void {
+  /** Call after a transaction that has found or made this limiter registered. Starts the watch if there is none. */
+  noteWrite(lease: bigint, revision: number): void {
     this.registeredLease = lease;
+    this.coordinator.history.noteWrite(`${this.settings.prefix}reset`, revision);
+    this.watchAfter(revision);
+  }
+
+  watchAfter(revision: number): void {
+    if (!this.isWatching) void this.watch(revision + 1);
   }
 
   /** The write that reports returned credits to the other replicas, if there are any. */
-  noticeOf(returned: readonly Bucket[], lease: bigint | undefined) {
-    if (returned.length === 0 || lease === undefined) return [];
-    const notice = JSON.stringify({ version: 1, keys: returned.map(({ key }) => key) });
+  noticeOf(keys: readonly string[], lease: bigint | undefined) {
+    if (keys.length === 0 || lease === undefined) return [];
+    const notice = JSON.stringify({ version: 1, keys });
     return [op.put(`${this.settings.prefix}returned`, notice, { lease })];
   }
 
+  /** The write that asks the holders to return their shares of covered keys. A limiter without a share would cover every key, so it asks for all. */
+  recallOf(startMs: number, keys: readonly string[], lease: bigint) {
+    if (keys.length === 0) return [];
+    const { windowMs, prefix } = this.settings;
+    const isFinal = this.shares.find(startMs)?.state !== "open";
+    return [
+      op.put(`${prefix}recalled`, JSON.stringify({ version: 1, startMs, windowMs, keys, isFinal }), {
+        lease,
+      }),
+    ];
+  }
+
   /** Applies the notices from a revision on, until the pool is idle or the watch fails. Never rejects. */
-  async watch(startRevision: number): Promise<void> {
+  private async watch(startRevision: number): Promise<void> {
     this.isWatching = true;
     const ended = new AbortController();
     void this.endWhenIdle(ended);
@@ -89,12 +113,17 @@ export class Notices {
       } as const;
       for await (const { kind, events } of new Watch(this.coordinator.watches, options)) {
         // A restore shows as a gap. The next transaction registers this limiter again, and reads the others.
-        if (kind === "gap") this.registeredLease = 0n;
+        if (kind === "gap") {
+          this.registeredLease = 0n;
+          this.shares.endAll();
+        }
         for (const event of events) this.apply(event);
       }
     } catch {
       // The next transaction starts another watch. A missed notice only keeps a key limited until its window ends.
     }
+    // A holder that gets no recalls would strand its share of every key.
+    this.shares.endAll();
     ended.abort();
     this.isWatching = false;
   }
@@ -104,7 +133,7 @@ export class Notices {
     const { coordinator } = this;
     const leftMs = (): number =>
       this.buckets.startMs + this.settings.windowMs + idleMs - coordinator.wallMs();
-    while (this.listener.isRefilling() || leftMs() > 0) {
+    while (this.listener.isBusy() || leftMs() > 0) {
       await pause(coordinator.clock, Math.min(idleCheckMsMax, Math.max(idleMs, leftMs())), watching.signal);
       if (watching.signal.aborted) return;
     }
@@ -116,6 +145,8 @@ export class Notices {
     const name = keyValue.keyText().slice(this.settings.prefix.length);
     if (name.startsWith("registered/")) this.registry?.note(keyValue);
     if (type === "delete") return;
+    if (name.startsWith("registered/") && this.registry?.hasFormer) this.shares.endAll();
+    if (name === "recalled") this.applyRecall(fieldsOf(keyValue));
     if (name === "reset") this.buckets.forget(keyValue.text(), keyValue.modRevision);
     if (name !== "returned") return;
     const { version, keys } = fieldsOf(keyValue);
@@ -126,5 +157,18 @@ export class Notices {
       bucket.returnedRevision = keyValue.modRevision;
       if (bucket.excess > 0 && bucket.revision < keyValue.modRevision) this.listener.onExcess(bucket);
     }
+  }
+
+  private applyRecall({
+    version,
+    startMs,
+    windowMs,
+    keys,
+    isFinal,
+  }: Readonly<Record<string, unknown>>): void {
+    const share = windowMs === this.settings.windowMs ? this.shares.find(Number(startMs)) : undefined;
+    if (share === undefined || version !== 1 || !Array.isArray(keys)) return;
+    this.shares.recall(share, keys.map(String));
+    if (isFinal === true) this.shares.end(share);
   }
 }

@@ -32,12 +32,13 @@ export class RefillQueue {
     this.returning.delete(bucket);
   }
 
-  /** The buckets of the next transaction. */
+  /** The buckets of the next transaction, which are all of one window. */
   next(): Bucket[] {
     const buckets: Bucket[] = [];
     const keys = new Set<string>();
     for (const bucket of this.queued) {
       if (buckets.length === bucketsPerTxnMax) break;
+      if (bucket.startMs !== (buckets[0] ?? bucket).startMs) continue;
       // A transaction may write a key only once, and a clock that is set back gives a window a second bucket.
       if (keys.has(bucket.key)) continue;
       keys.add(bucket.key);

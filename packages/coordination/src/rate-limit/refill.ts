@@ -12,8 +12,11 @@ import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { type Bucket, batchOf, giveUp, noteOwnKey, noteRestore, readTaken, settleOwed } from "./bucket.ts";
 import type { Notices } from "./notices.ts";
+import type { OwnShares } from "./own-shares.ts";
 import type { PoolContext, PoolSettings } from "./pool-context.ts";
 import { bucketsPerTxnMax, type RefillQueue } from "./refill-queue.ts";
+import { type OwnUse, ShareClaims } from "./share-claims.ts";
+import type { ShareWriter } from "./share-writer.ts";
 import type { WaitingRequests } from "./waiting-requests.ts";
 import type { WindowBuckets } from "./window-buckets.ts";
 import type { WindowLease } from "./window-lease.ts";
@@ -23,6 +26,8 @@ import type { WindowRegistry } from "./window-registry.ts";
 const lateMs = 100;
 /** Refunded credits within a batch serve this replica's next requests for this long, which saves two writes for each. */
 const refundKeptMs = 1_000;
+/** A cover names its key three times, in up to three bytes a character. This many characters keep a request below 1 MB. */
+const coverLengthMax = 100_000;
 
 /** The other parts of the pool. */
 export type RefillDeps = {
@@ -31,10 +36,17 @@ export type RefillDeps = {
   readonly requests: WaitingRequests;
   readonly lease: WindowLease;
   readonly notices: Notices;
+  readonly shares: OwnShares;
+  readonly shareWriter: ShareWriter;
 };
 
 /** How a transaction changes this replica's number for a bucket, which was `before`. Negative `credits` are returned. */
-type Plan = { readonly bucket: Bucket; readonly before: number; readonly credits: number };
+type Plan = {
+  readonly bucket: Bucket;
+  readonly before: number;
+  readonly seenRevision: number;
+  credits: number;
+};
 
 /** Works through the queue of one pool, with one transaction in flight. */
 export class Refill {
@@ -46,12 +58,22 @@ export class Refill {
   private readonly requests: WaitingRequests;
   private readonly lease: WindowLease;
   private readonly notices: Notices;
+  private readonly shares: OwnShares;
+  private readonly shareWriter: ShareWriter;
+  private readonly context: PoolContext;
+  /** As of the last transaction. */
+  private claims: ShareClaims;
   /** Buckets whose refunds are returned when the timer fires. */
   private readonly refunded = new Set<Bucket>();
   private hasRefunds = false;
   private isStopped = false;
 
-  constructor({ coordinator, settings, registry }: PoolContext, deps: RefillDeps) {
+  constructor(context: PoolContext, deps: RefillDeps) {
+    const { coordinator, settings, registry } = context;
+    this.context = context;
+    this.claims = new ShareClaims(context, 0);
+    this.shares = deps.shares;
+    this.shareWriter = deps.shareWriter;
     this.coordinator = coordinator;
     this.settings = settings;
     this.registry = registry;
@@ -109,7 +131,14 @@ export class Refill {
           .nested();
       });
       await beginTxn(caller)
-        .do(...returns, ...this.notices.noticeOf(buckets, this.lease.id), ...withdrawal.splice(0))
+        .do(
+          ...returns,
+          ...this.notices.noticeOf(
+            buckets.map(({ key }) => key),
+            this.lease.id,
+          ),
+          ...withdrawal.splice(0),
+        )
         .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true })
         .catch(() => unused.splice(0));
     }
@@ -135,7 +164,14 @@ export class Refill {
       const buckets = queue.next();
       try {
         const startMs = Math.max(...buckets.map((bucket) => bucket.startMs));
-        await this.lease.use(startMs, buckets.length, (lease) => this.transact(buckets, deadline, lease));
+        if (this.shareWriter.wantsClaim(startMs)) {
+          await this.shareWriter.claim(startMs, deadline);
+          for (const bucket of [...queue.buckets]) if (bucket.waiting.length > 0) this.serve(bucket);
+          continue;
+        }
+        await this.lease.use(startMs, buckets.length, (lease) =>
+          this.transact(startMs, buckets, deadline, lease),
+        );
         for (const bucket of buckets) {
           if (bucket.owed > 0) queue.markReturning(bucket);
           settleOwed(bucket);
@@ -162,21 +198,40 @@ export class Refill {
     if (bucket.waiting.length === 0 && bucket.available >= this.settings.batchSize) this.returnLater(bucket);
   }
 
-  private async transact(buckets: readonly Bucket[], deadline: Deadline, lease: bigint): Promise<void> {
-    const { caller, history } = this.coordinator;
+  private async transact(
+    startMs: number,
+    buckets: readonly Bucket[],
+    deadline: Deadline,
+    lease: bigint,
+  ): Promise<void> {
     // A late copy of a return would otherwise give back credits that are taken now.
     if (this.isStopped) throw closedError();
-    const plans = buckets.map((bucket) => ({
-      bucket,
-      before: bucket.takenHere,
-      seenRevision: bucket.revision,
-      credits:
-        bucket.waiting.length === 0 || bucket.excess > 0
-          ? -this.giveUp(bucket)
-          : batchOf(bucket, this.settings.limit, this.settings.batchSize),
-    }));
-    const takes = plans.map((plan) => this.changeOf(plan, lease));
-    const returned = plans.filter(({ credits }) => credits < 0).map(({ bucket }) => bucket);
+    const plans = buckets.map((bucket) => this.planOf(bucket));
+    if (this.claims.startMs !== startMs) this.claims = new ShareClaims(this.context, startMs);
+    while (!(await this.tryPlans(plans, deadline, lease))) if (this.isStopped) throw closedError();
+  }
+
+  private planOf(bucket: Bucket): Plan {
+    const { takenHere: before, revision: seenRevision } = bucket;
+    bucket.shared = this.closeShare(bucket)?.used ?? 0;
+    bucket.taken = Math.max(bucket.taken, bucket.shared);
+    const credits =
+      bucket.waiting.length === 0 || bucket.excess > 0
+        ? -this.giveUp(bucket)
+        : batchOf(bucket, this.settings.limit, this.settings.batchSize);
+    return { bucket, before, seenRevision, credits };
+  }
+
+  /** Resolves to false if nothing has changed, because a share has been claimed that the transaction did not cover. */
+  private async tryPlans(plans: readonly Plan[], deadline: Deadline, lease: bigint): Promise<boolean> {
+    const { caller } = this.coordinator;
+    const { claims } = this;
+    const covering = this.chooseCovers(plans);
+    const keysOf = (some: Iterable<Plan>): string[] => Array.from(some, ({ bucket }) => bucket.key);
+    const takes = beginTxn(caller)
+      .if(claims.areComplete())
+      .do(...plans.map((plan) => this.changeOf(plan, covering.has(plan), lease)))
+      .nested();
     const registry = this.notices.isRegistered(lease) ? null : this.registry;
     const registryRevision = registry?.revision ?? 0;
     const registration =
@@ -185,27 +240,56 @@ export class Refill {
         : [registry.register(this.lease.taker, lease), op.range({ prefix: registry.prefix })];
     // If a response is lost, the repetition finds the credits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
-      .do(...takes, ...this.notices.noticeOf(returned, lease), ...registration)
+      .do(
+        takes,
+        op.range({ prefix: claims.prefix }),
+        ...this.notices.noticeOf(keysOf(plans.filter(({ credits }) => credits < 0)), lease),
+        ...this.notices.recallOf(claims.startMs, keysOf(covering), lease),
+        ...registration,
+      )
       .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
+    const [taken, claimed] = result.results;
     const registered = result.results.at(-1);
     if (registered !== undefined && "keyValues" in registered)
       registry?.load(registered.keyValues, result.revision, registryRevision);
-    this.notices.noteRegistered(lease);
-    for (const [index, { bucket, credits, seenRevision }] of plans.entries()) {
+    this.claims = new ShareClaims(this.context, claims.startMs, claimed.keyValues);
+    for (const [index, plan] of plans.entries()) {
+      const { bucket, credits, seenRevision } = plan;
+      const take = taken.succeeded ? taken.results[index] : undefined;
+      if (take === undefined) break;
       noteRestore(bucket, seenRevision, result.revision);
-      const take = result.results[index];
-      if (take === undefined || !("succeeded" in take) || bucket.revision > result.revision) continue;
+      if (bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
-      const { keyValues } = take.succeeded ? take.results[1] : take.results[0];
-      this.load(bucket, keyValues, take.succeeded, credits);
+      if (take.succeeded && covering.has(plan)) bucket.coveredRevision = claims.revision;
+      const read = take.results.at(-1);
+      if (read && "keyValues" in read) this.load(bucket, read.keyValues, take.succeeded, credits);
     }
-    history.noteWrite(`${this.settings.prefix}reset`, result.revision);
-    if (!this.notices.isWatching) void this.notices.watch(result.revision + 1);
+    this.notices.noteWrite(lease, result.revision);
+    return taken.succeeded;
+  }
+
+  /** The plans that take credits of a key whose shares are not all covered. Those that do not fit into the request only read. */
+  private chooseCovers(plans: readonly Plan[]): ReadonlySet<Plan> {
+    const covering = new Set<Plan>();
+    let length = 0;
+    for (const plan of plans) {
+      if (plan.credits <= 0 || plan.bucket.coveredRevision >= this.claims.revision) continue;
+      if (length > coverLengthMax) plan.credits = 0;
+      else covering.add(plan);
+      length += this.claims.all.length * this.buckets.prefixOf(plan.bucket).length;
+    }
+    return covering;
+  }
+
+  /** Stops using this replica's share for a bucket's key. Returns null if it has none in that window. */
+  private closeShare({ startMs, key }: Bucket): OwnUse | null {
+    const share = this.shares.find(startMs);
+    return share === undefined ? null : { taker: this.lease.taker, used: this.shares.close(share, key) };
   }
 
   /** The nested transaction that makes one change, and reads the numbers of all replicas. */
-  private changeOf({ bucket, before, credits }: Plan, lease: bigint) {
+  private changeOf({ bucket, before, credits }: Plan, covers: boolean, lease: bigint) {
     const prefix = this.buckets.prefixOf(bucket);
     const key = prefix + this.lease.taker;
     const after = before + credits;
@@ -215,23 +299,20 @@ export class Refill {
       credits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
     return beginTxn(this.coordinator.caller)
       .if(before === 0 ? compare.missing(key) : isUnchanged)
-      .do(change, op.range({ prefix }))
+      .do(change, ...(covers ? [this.claims.cover(prefix, lease)] : []), op.range({ prefix }))
       .else(op.range({ prefix }))
       .nested();
   }
 
   /** Takes over what a nested transaction has read, and the credits that it has got. */
   private load(bucket: Bucket, keyValues: readonly KeyValue[], hasSucceeded: boolean, credits: number): void {
-    const own = this.buckets.prefixOf(bucket) + this.lease.taker;
-    const ownKey = keyValues.find((keyValue) => keyValue.keyText() === own);
+    const prefix = this.buckets.prefixOf(bucket);
+    const ownKey = keyValues.find((keyValue) => keyValue.keyText() === prefix + this.lease.taker);
     if (!hasSucceeded) noteOwnKey(bucket, ownKey?.modRevision ?? 0);
-    bucket.taken = 0;
-    bucket.takenHere = 0;
-    for (const keyValue of keyValues) {
-      const taken = readTaken(keyValue.text(), this.settings.limit);
-      bucket.taken += taken;
-      if (keyValue === ownKey) [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
-    }
+    Object.assign(bucket, this.claims.tally(prefix, keyValues, this.closeShare(bucket)));
+    if (bucket.covered === 0) bucket.recallEndMs = null;
+    bucket.takenHere = ownKey === undefined ? 0 : readTaken(ownKey.text(), this.settings.limit);
+    bucket.ownRevision = ownKey?.modRevision ?? bucket.ownRevision;
     // A return whose comparison has failed may have happened earlier, so it is not repeated.
     bucket.excess = 0;
     if (!hasSucceeded || credits <= 0) return;

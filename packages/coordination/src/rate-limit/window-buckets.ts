@@ -4,6 +4,7 @@ import { ClientError } from "@quorate/etcd-client/error";
 import type { Coordinator } from "../coordinator.ts";
 import { counterPrefix } from "../key-layout.ts";
 import { type Bucket, bucketBytes, newBucket, type RateLimitResult, requestBytes } from "./bucket.ts";
+import type { OwnShares } from "./own-shares.ts";
 import type { PoolContext, PoolSettings } from "./pool-context.ts";
 
 /** A pool that evicts keys keeps this much of the memory budget free for requests. */
@@ -19,6 +20,7 @@ export class WindowBuckets {
   hasEvicted = false;
   private readonly coordinator: Coordinator;
   private readonly settings: PoolSettings;
+  private readonly shares: OwnShares;
   private readonly onEvicted: (bucket: Bucket) => void;
   private buckets = new Map<string, Bucket>();
   /** What they take of the memory budget. */
@@ -27,9 +29,14 @@ export class WindowBuckets {
   private oldest: Iterator<Bucket, undefined> | null = null;
 
   /** `onEvicted` gets each evicted bucket that has credits to return. */
-  constructor({ coordinator, settings }: PoolContext, onEvicted: (bucket: Bucket) => void) {
+  constructor(
+    { coordinator, settings }: PoolContext,
+    shares: OwnShares,
+    onEvicted: (bucket: Bucket) => void,
+  ) {
     this.coordinator = coordinator;
     this.settings = settings;
+    this.shares = shares;
     this.onEvicted = onEvicted;
   }
 
@@ -108,6 +115,8 @@ export class WindowBuckets {
   /** Returns null if only the store can decide. */
   decide(bucket: Bucket, cost: number): RateLimitResult | null {
     const { limit } = this.settings;
+    const shared = this.shares.take(bucket.startMs, bucket.key, cost);
+    if (shared !== null) return this.resultOf(true, limit - shared, bucket.startMs);
     const untaken = Math.max(0, limit - bucket.taken);
     const isAllowed = cost <= bucket.available;
     if (!isAllowed && cost <= bucket.available + untaken) return null;
@@ -115,7 +124,8 @@ export class WindowBuckets {
       bucket.available -= cost;
       bucket.used += cost;
     }
-    return this.resultOf(isAllowed, bucket.available + untaken, bucket.startMs);
+    const left = isAllowed ? Math.max(0, limit - bucket.taken + bucket.covered) : untaken;
+    return this.resultOf(isAllowed, bucket.available + left, bucket.startMs);
   }
 
   resultOf(isAllowed: boolean, remaining: number, startMs: number): RateLimitResult {
@@ -126,9 +136,11 @@ export class WindowBuckets {
 
   /** Applies the reset of a key at `revision`. */
   forget(key: string, revision: number): void {
+    this.shares.forget(this.startMs, key, revision);
     const bucket = this.buckets.get(key);
-    if (bucket !== undefined && bucket.revision < revision)
-      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, owed: 0, excess: 0 });
+    if (bucket === undefined || bucket.revision >= revision) return;
+    Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, owed: 0, excess: 0 });
+    Object.assign(bucket, { shared: 0, covered: 0, coveredRevision: 0, recallEndMs: null });
   }
 
   /** Frees the buckets whose keys have never been read from the store. */

@@ -6,7 +6,7 @@ import type { Coordinator } from "../coordinator.ts";
 import type { PoolContext, PoolSettings } from "./pool-context.ts";
 
 /** A window's keys outlive it by this much, for replicas whose clocks are behind. */
-const clockSkewMsMax = 30_000;
+export const clockSkewMsMax = 30_000;
 /** The expiry of a lease deletes its keys in one revision. */
 const writesPerLeaseMax = 10_000;
 

@@ -1,6 +1,6 @@
 /**
  * Bursts of requests against one rate limit, with refunds, resets and peeks. The replicas' clocks differ by less than 30 s. On a
- * second rate limit, the replicas disagree about the window.
+ * second rate limit, the replicas disagree about the window. The two highest limits have shares.
  */
 
 import type { RateLimiter, RateLimitOptions } from "@quorate/client";
@@ -10,7 +10,10 @@ import type { PrimitiveUsers, Replica, WallTime } from "./replica.ts";
 /** What happened to one key in one window. Times are true times. */
 class Usage {
   readonly allowed: { readonly startMs: number; readonly cost: number }[] = [];
-  readonly rejected: { readonly endMs: number; readonly cost: number }[] = [];
+  /** `hasWaited`: the replica has waited in vain for the shares of others, or has been unable to. */
+  readonly rejected: { readonly endMs: number; readonly cost: number; readonly hasWaited: boolean }[] = [];
+  /** When each replica's first rejected request began. */
+  readonly firstRejectedMs = new Map<Replica, number>();
   /** What `peek()` reported as remaining. */
   readonly peeked: { readonly endMs: number; readonly remaining: number }[] = [];
   /** Each may keep a batch: a replica, counted anew after each jump of its clock. */
@@ -30,7 +33,11 @@ const settings: readonly Required<Pick<RateLimitOptions, "limit" | "windowMs" | 
   { limit: 12, windowMs: 4000, batchSize: 3 },
   { limit: 30, windowMs: 60_000, batchSize: 3 },
   { limit: 200, windowMs: 3_600_000, batchSize: 20 },
+  { limit: 48, windowMs: 5000, batchSize: 5 },
 ];
+
+/** A rejection waits a second for shares, by a clock that may be fast. */
+const recallMs = 950;
 
 const changingLimit = 3;
 
@@ -42,6 +49,8 @@ export class RateLimitUsers implements PrimitiveUsers {
   private readonly usages = new Map<string, Usage>();
   /** Each replica, with the number of times that it has read a key that it knew to be used up. */
   private readonly rereads = new Map<Replica, number>();
+  /** The replicas that may have a share, by the start of the window. */
+  private readonly holders = new Map<number, Set<Replica>>();
   private allowedWithTwoWindows = 0;
   private pending = 0;
 
@@ -94,21 +103,26 @@ export class RateLimitUsers implements PrimitiveUsers {
     for (const [id, { allowed, rejected, peeked, takers, returns, hasStranded }] of this.usages) {
       // A reset of one window also empties the batches of replicas whose clocks are in another.
       if (hasStranded || id.endsWith("/b")) continue;
+      const sharesMax =
+        limit < 48
+          ? 0
+          : (this.holders.get(Number.parseInt(id, 10))?.size ?? 0) *
+            Math.min(batchSize - 1, Math.floor(limit / 12));
       const usedBy = (endMs: number): number =>
         allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
       for (const { endMs, remaining } of peeked) {
         round.mark("peek checked");
         // Each replica may keep a batch, and has a part of a rejected request until it is returned.
         const keptMax = takers.size * (batchSize - 1 + Math.max(1, ...rejected.map(({ cost }) => cost)) - 1);
-        if (usedBy(endMs) + keptMax + remaining < limit)
+        if (usedBy(endMs) + keptMax + sharesMax + remaining < limit)
           round.fail("XP41", `${id} showed ${remaining} credits when ${usedBy(endMs)} of ${limit} were used`);
       }
       // The request that reaches the limit may get only a part of its cost, which is hidden until it is returned.
       const slack = (takers.size - 1) * (batchSize - 1) + Math.max(...rejected.map(({ cost }) => cost)) - 1;
-      for (const { endMs, cost } of rejected) {
+      for (const { endMs, cost, hasWaited } of rejected) {
         round.mark("rejection checked");
         const used = usedBy(endMs);
-        if (used + slack + cost <= limit)
+        if (used + slack + (hasWaited ? sharesMax : 0) + cost <= limit)
           round.fail(
             "XP14",
             `${id} rejected ${cost} credits when ${used} of ${limit} were used; the slack is ${slack}`,
@@ -120,8 +134,10 @@ export class RateLimitUsers implements PrimitiveUsers {
         takers.size * (Math.log2(batchSize) + 4) +
         limit / batchSize +
         8 * (Math.log(batchSize) + 1);
-      const writes = stored
-        .filter((one) => one.keyText().startsWith(`${prefix}${id}/`))
+      const counts = stored.filter((one) => one.keyText().startsWith(`${prefix}${id}/`));
+      if (counts.some((one) => one.keyText().endsWith(".used"))) round.mark("share recalled");
+      const writes = counts
+        .filter((one) => !/\.(share|used)$/.test(one.keyText()))
         .reduce((sum, { version }) => sum + version, 0);
       if (writes > writesMax) round.fail("XP15", `${id} was written ${writes} times for a limit of ${limit}`);
     }
@@ -187,11 +203,14 @@ export class RateLimitUsers implements PrimitiveUsers {
     const { round, wall } = this;
     const { limit, windowMs } = this.options;
     const startMs = round.nowMs;
-    const first = this.usageOf(key, replica.wallMs());
+    const wallMs = replica.wallMs();
+    const first = this.usageOf(key, wallMs);
     const troubles = (): number => replica.wallSteps + replica.connections.failedRefills;
     const troublesBefore = troubles();
     const outcome = await replica.attempt("rate limit", limiter.consume(key, cost), ["busy"]);
     const current = this.usageOf(key, replica.wallMs());
+    for (const atMs of [wallMs, replica.wallMs()])
+      this.holders.getOrInsertComputed(atMs - (atMs % windowMs), () => new Set()).add(replica);
     if (outcome.kind !== "ok" || current !== first || troubles() !== troublesBefore) {
       const untilMs = wall.originMs + round.nowMs + wall.skewMsMax + windowMs;
       for (let atMs = wall.originMs + startMs - wall.skewMsMax; atMs < untilMs; atMs += windowMs)
@@ -205,7 +224,9 @@ export class RateLimitUsers implements PrimitiveUsers {
       round.fail("XP13", `${replica.name} decided on ${subject}, which its clock is not in`);
     usage.takers.add(`${replica.name} ${replica.wallSteps}`);
     if (!isAllowed) {
-      usage.rejected.push({ endMs: round.nowMs, cost });
+      const waitedMs = round.nowMs - usage.firstRejectedMs.getOrInsert(replica, startMs);
+      const hasWaited = waitedMs >= recallMs || replica.connections.failedRefills > 0;
+      usage.rejected.push({ endMs: round.nowMs, cost, hasWaited });
       if (cost > 1 && round.nowMs > startMs) usage.returns++;
       if (mayRepeat && remaining === 0 && key === "a" && usage === current)
         await this.checkFromMemory(replica, limiter, key);

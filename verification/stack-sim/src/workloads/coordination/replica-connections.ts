@@ -8,12 +8,20 @@ import {
   type LeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
   leaseService,
+  TxnRequest,
   watchService,
 } from "@quorate/etcd-api";
 import { type Clock, pause } from "@quorate/foundation";
 import type { RandomStream } from "@quorate/sim";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 import type { LeaseLog } from "./lease-log.ts";
+
+function isReadingTxn(path: string, message: Uint8Array): boolean {
+  return (
+    path === kvService.methods.txn.path &&
+    TxnRequest.decode(message).success.every(({ request }) => request?.case === "requestRange")
+  );
+}
 
 export class ReplicaConnections {
   readonly dial: Dial;
@@ -97,7 +105,7 @@ export class ReplicaConnections {
         const noteResponse = this.leases.request(method, message);
         const response = await this.count(connection.unary(method, message, ...rest)).catch(
           (error: unknown) => {
-            const isRead = method.path === kvService.methods.range.path;
+            const isRead = method.path === kvService.methods.range.path || isReadingTxn(method.path, message);
             if (!isRead && message.includes("/rate-limit/")) this.failedRefills++;
             throw error;
           },

@@ -1,0 +1,103 @@
+/** The shares of a rate limit beside real clients of 0.7.0, which know none. */
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { Client, RateLimiter } from "@quorate/client";
+import * as current from "@quorate/quorate";
+import { until } from "@quorate/testkit";
+import { releasedLibrary } from "../support/previous-release.ts";
+import { serveOne } from "./mixed-clusters.ts";
+
+const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
+
+/** Starts a server, and returns what connects clients to it. */
+async function setUp(context: TestContext) {
+  const [former, endpoints] = [await releasedLibrary(), await serveOne(context)];
+  const stack = new AsyncDisposableStack();
+  const open = async (version: typeof current) => {
+    const client: Client = await version.connect({ endpoints });
+    stack.defer(() => client.close());
+    return { client, limiter: client.rateLimit("api", quota) };
+  };
+  const { client } = await open(current);
+  const guards = async (): Promise<number> =>
+    (await client.getAll("/quorate/rate-limit/api/registered/")).filter((one) =>
+      one.keyText().endsWith("/guard"),
+    ).length;
+  return { former, open, guards, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+}
+
+/** The number of requests that a limiter allows before its first rejection. */
+async function useUp(limiter: RateLimiter, key: string): Promise<number> {
+  let allowed = 0;
+  while ((await limiter.consume(key)).isAllowed) allowed++;
+  return allowed;
+}
+
+test("rate limit: a client of 0.7.0 stays within the limit beside the share of a crashed replica", async (context) => {
+  await using scene = await setUp(context);
+  const [crashed, other] = [await scene.open(current), await scene.open(current)];
+  for (const key of ["unwritten", "written"]) await crashed.limiter.consume(key, 12);
+  crashed.client.destroy(new Error("killed"));
+  await other.limiter.consume("written", 100);
+  await other.client.close();
+  const { limiter } = await scene.open(scene.former);
+  assert.equal(await useUp(limiter, "unwritten"), 75);
+  assert.equal(await useUp(limiter, "written"), 38);
+});
+
+test("rate limit: after a rollback, a client of 0.7.0 gets exactly what the shares have left", async (context) => {
+  await using scene = await setUp(context);
+  const replicas = await Promise.all([0, 1, 2].map(() => scene.open(current)));
+  for (const { limiter } of replicas) await limiter.consume("k", 10);
+  assert.equal(await scene.guards(), 3);
+  await Promise.all(replicas.map(({ client }) => client.close()));
+  const { limiter } = await scene.open(scene.former);
+  assert.equal(await useUp(limiter, "k"), 120);
+  assert.equal(await useUp(limiter, "unused"), 150);
+});
+
+test("rate limit: replicas give up their shares for a client of 0.7.0, and claim none beside it", async (context) => {
+  await using scene = await setUp(context);
+  const replicas = await Promise.all([0, 1, 2].map(() => scene.open(current)));
+  for (const { limiter } of replicas) for (const key of ["burst", "k"]) await limiter.consume(key, 10);
+  const { limiter } = await scene.open(scene.former);
+  const burst = await Promise.all(Array.from({ length: 200 }, () => limiter.consume("burst")));
+  await until(async () => (await scene.guards()) === 0 && (await limiter.peek("unused")).remaining === 150);
+  const allowed = burst.filter(({ isAllowed }) => isAllowed).length + (await useUp(limiter, "burst"));
+  assert.ok(allowed <= 120, `${allowed} requests were allowed`);
+  assert.equal(await useUp(limiter, "k"), 120);
+  await (await scene.open(current)).limiter.consume("later", 10);
+  assert.equal(await scene.guards(), 0);
+  assert.equal(await useUp(limiter, "later"), 140);
+});
+
+test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async (context) => {
+  await using scene = await setUp(context);
+  const connect = (version: typeof current) =>
+    Promise.all(Array.from({ length: 30 }, () => scene.open(version)));
+  const sides = [await connect(scene.former), await connect(current)];
+  for (const [count, each] of [
+    [3, 0],
+    [3, 5],
+    [3, 13],
+    [3, 20],
+    [6, 3],
+    [10, 3],
+    [30, 0],
+    [30, 3],
+  ] as const) {
+    const allowed: number[] = [];
+    for (const [side, replicas] of sides.entries()) {
+      const [busy = assert.fail(), ...others] = replicas
+        .slice(0, count)
+        .map(({ client }) => client.rateLimit(`${side}-${count}-${each}`, quota));
+      await Promise.all([busy, ...others].map((limiter) => limiter.consume("first")));
+      for (const limiter of others)
+        for (let made = 0; made < each; made++) assert.ok((await limiter.consume("k")).isAllowed);
+      allowed.push(others.length * each + (await useUp(busy, "k")));
+    }
+    const [before = 0, now = 0] = allowed;
+    assert.ok(before <= now && now <= quota.limit, `${count} replicas with ${each} requests: ${allowed}`);
+  }
+});
