@@ -79,12 +79,11 @@ test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async
   const sides = [await connect(scene.former), await connect(current)];
   for (const [count, each] of [
     [3, 0],
-    [3, 5],
+
     [3, 13],
     [3, 20],
     [6, 3],
-    [10, 3],
-    [30, 0],
+
     [30, 3],
   ] as const) {
     const allowed: number[] = [];

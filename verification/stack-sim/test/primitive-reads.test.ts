@@ -40,6 +40,8 @@ test("peek() uses no credit, and counts this replica's batch as unused while it 
       replica.client.rateLimit("api", options),
       start("b").client.rateLimit("api", options),
     ];
+    // The first write of a window finds the claims of shares, and is repeated.
+    await own.consume("warm", 9);
     for (let used = 0; used < 8; used++) await own.consume();
     replica.delayResponse(1000);
     const ninth = own.consume();

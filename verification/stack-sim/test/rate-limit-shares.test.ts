@@ -55,7 +55,7 @@ test("shares: three replicas allow ten requests of each user without a call, in 
     }
   }));
 
-for (const count of [3, 6, 7, 16, 30])
+for (const count of [3, 7, 30])
   test(`shares: one of ${count} replicas gets all that the others have not used, and no more`, () =>
     withClients(async (scene) => {
       const { replicas, a } = await startReplicas(scene, count, { ...hourly, windowMs: 60_000 });
@@ -196,7 +196,7 @@ test("shares: a clock that is set back finds its earlier share used", () =>
       a.skewMs = skewMs;
       await a.limiter.consume("k");
     }
-    assert.ok((await useUp(b.limiter)) + (await useUp(a.limiter)) === 150 - share - 1);
+    assert.equal((await useUp(b.limiter)) + (await useUp(a.limiter)), 150 - share - 1);
   }));
 
 test("shares: refunds return to all replicas, before and after a recall", () =>

@@ -159,6 +159,13 @@ test("a limit function gives each key its own limit", async (context) => {
   assert.equal(await passing(replicas, 8, "free"), 7);
 });
 
+test("a limit function with a batchSize gets no shares, which could exceed a low limit", async (context) => {
+  const replicas = await startReplicas(context, { limit: () => 1 }, { limitMax: 1_000, batchSize: 20 });
+  const responses = [];
+  for (const { get } of replicas) responses.push((await get()).status);
+  assert.deepEqual(responses, [200, 429, 429]);
+});
+
 test("limitMax caps a limit function that returns more", async (context) => {
   const replicas = await startReplicas(context, { limit: () => 6 }, { limitMax: 4 });
   assert.equal(await passing(replicas, 5), 4);

@@ -58,8 +58,9 @@ export class OwnShares {
   /** Closes keys, and has their use written in place of their covers. */
   recall(share: Share, keys: readonly string[]): void {
     for (const key of keys) {
-      this.close(share, key);
-      share.due.add(key);
+      const used = this.close(share, key);
+      // A written use is not covered again.
+      if (used === 0 || !share.uses.get(key)?.isCounted) share.due.add(key);
     }
     this.onDue();
   }
@@ -71,7 +72,7 @@ export class OwnShares {
     if (share === undefined || use === undefined) return 0;
     const credits = Math.min(cost, use.used);
     use.used -= credits;
-    if (credits > 0 && (use.isClosed || share.state !== "open")) this.recall(share, [key]);
+    if (credits > 0 && (use.isClosed || share.state !== "open")) this.rewrite(share, key);
     return credits;
   }
 
@@ -81,15 +82,15 @@ export class OwnShares {
     const use = share !== undefined && share.revision < revision ? this.useOf(share, key) : null;
     if (share === undefined || use === null) return;
     // The former use may have been written after the reset.
-    if (use.used > 0) this.recall(share, [key]);
-    Object.assign(use, { used: 0, isClosed: true });
+    if (use.used > 0) this.rewrite(share, key);
+    Object.assign(use, { used: 0, isClosed: true, coveredRevision: 0 });
   }
 
   /** Stops using a share, and has all of its use written. */
   end(share: Share): void {
     if (share.state === "ending" || share.state === "released") return;
     share.state = "ending";
-    for (const [key, { used }] of share.uses) if (used > 0) share.due.add(key);
+    for (const [key, { used, isCounted }] of share.uses) if (used > 0 && !isCounted) share.due.add(key);
     this.onDue();
   }
 
@@ -111,6 +112,11 @@ export class OwnShares {
     this.onDue();
   }
 
+  private rewrite(share: Share, key: string): void {
+    share.due.add(key);
+    this.onDue();
+  }
+
   /** Returns null if the key has no entry, and the share gives nothing any more. */
   private useOf(share: Share, key: string): ShareUse | null {
     const known = share.uses.get(key);
@@ -122,7 +128,7 @@ export class OwnShares {
       this.end(share);
       return null;
     }
-    const use = { used: 0, isClosed: false, isCounted: false };
+    const use = { used: 0, isClosed: false, isCounted: false, coveredRevision: 0 };
     share.uses.set(key, use);
     share.bytes += bytes;
     budget.add(bytes);

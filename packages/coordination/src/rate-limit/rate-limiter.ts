@@ -21,7 +21,8 @@ export type RateLimitOptions = {
   /**
    * How many credits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
    * while each other replica still has up to `batchSize` − 1 unused credits. A `batchSize` of 1 makes the limit exact, but needs a write
-   * for each allowed request and each refund. Default: a tenth of `limit`, rounded up.
+   * for each allowed request and each refund. From 5, a replica may also have a share of every key, smaller than a batch, which needs no
+   * write. A crash loses that share until the window ends. Default: a tenth of `limit`, rounded up.
    */
   readonly batchSize?: number;
   /** How many different keys this replica accepts per window. A request for a further key fails with `busy`. Default: 100,000. */
@@ -110,7 +111,7 @@ export class RateLimiter {
   /**
    * Reports whether this replica would allow a request for one credit, without using a credit or writing anything. It reads the
    * store, unless this replica knows that the key is used up. `remaining` is this replica's unused credits plus those that no replica
-   * has taken. The store does not show how much of its batch another replica has used, so all of that batch counts as used. `peek`
+   * has taken. The store does not show how much of its batch or share another replica has used, so all of it counts as used. `peek`
    * reserves nothing: concurrent callers can all see the same last credit.
    * @throws {ClientError} `no-quorum`, `invalid` or `closed`.
    */

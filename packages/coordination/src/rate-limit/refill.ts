@@ -215,6 +215,7 @@ export class Refill {
     const { takenHere: before, revision: seenRevision } = bucket;
     bucket.shared = this.closeShare(bucket)?.used ?? 0;
     bucket.taken = Math.max(bucket.taken, bucket.shared);
+    bucket.coveredRevision ||= this.shares.find(bucket.startMs)?.uses.get(bucket.key)?.coveredRevision ?? 0;
     const credits =
       bucket.waiting.length === 0 || bucket.excess > 0
         ? -this.giveUp(bucket)

@@ -228,7 +228,7 @@ export class ShareWriter {
           return beginTxn(coordinator.caller)
             .do(
               used === 0 ? op.delete(own + usedSuffix) : op.put(own + usedSuffix, String(used), { lease }),
-              op.delete(own + coverSuffix),
+              op.delete(own + coverSuffix, { withPrevious: true }),
               op.range({ prefix }),
             )
             .nested();
@@ -239,10 +239,11 @@ export class ShareWriter {
         coordinator.history.noteWrite(`${settings.prefix}reset`, revision);
         for (const [index, key] of keys.entries()) {
           const write = results[index];
-          const counts = write && "succeeded" in write && write.succeeded ? write.results[2].keyValues : [];
-          const total = counts.reduce((sum, count) => sum + readTaken(count.text(), settings.limit), 0);
           const use = share.uses.get(key);
-          if (use === undefined) continue;
+          if (use === undefined || !(write && "succeeded" in write && write.succeeded)) continue;
+          const [, { previous }, { keyValues }] = write.results;
+          const total = keyValues.reduce((sum, count) => sum + readTaken(count.text(), settings.limit), 0);
+          use.coveredRevision = previous[0]?.modRevision ?? use.coveredRevision;
           use.isCounted ||= use.used === 0 || total <= settings.limit;
           if (use.isCounted) share.overdrawn.delete(key);
           else share.overdrawn.add(key);

@@ -33,6 +33,8 @@ export type ShareUse = {
   isClosed: boolean;
   /** Whether the store has had `used` among counts that were within the limit. */
   isCounted: boolean;
+  /** The revision at which a transaction is known to have covered all shares of the key; 0 if none is. */
+  coveredRevision: number;
 };
 
 export type Share = {
