@@ -46,6 +46,8 @@ export type Bucket = {
   ownRevision: number;
   /** The revision at which a replica last returned credits of the key; 0 if none has. */
   returnedRevision: number;
+  /** Whether a replica has returned more than its share, which every busy key sees. */
+  hasReturns: boolean;
   /** What this replica's share has given to the key, which `used` leaves out. */
   shared: number;
   /** The part of `taken` that covers the shares of others, and the latest claim that this replica has covered. */
@@ -79,6 +81,7 @@ export function newBucket(key: string, startMs: number): Bucket {
     excess: 0,
     ownRevision: 0,
     returnedRevision: 0,
+    hasReturns: false,
     shared: 0,
     covered: 0,
     coveredRevision: 0,
@@ -150,7 +153,12 @@ function restOfBatch(used: number, batchSize: number): number {
 /** A response below the revision that was seen before its request comes from a store that issues revisions again, as a restored etcd does. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
   if (revision < seenRevision)
-    Object.assign(bucket, noCredits, { revision: 0, returnedRevision: 0, coveredRevision: 0 });
+    Object.assign(bucket, noCredits, {
+      revision: 0,
+      returnedRevision: 0,
+      hasReturns: false,
+      coveredRevision: 0,
+    });
 }
 
 /** Takes the revision of this replica's key from a read; 0 if it is missing. An older key, as after a restore, does not count the bucket's credits. */

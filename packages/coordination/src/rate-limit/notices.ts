@@ -72,10 +72,10 @@ export class Notices {
     if (!this.isWatching) void this.watch(revision + 1);
   }
 
-  /** The write that reports returned credits to the other replicas, if there are any. */
-  noticeOf(keys: readonly string[], lease: bigint | undefined) {
+  /** The write that reports returned credits or shares to the other replicas, if there are any. */
+  noticeOf(keys: readonly string[], lease: bigint | undefined, isShare?: true) {
     if (keys.length === 0 || lease === undefined) return [];
-    const notice = JSON.stringify({ version: 1, keys });
+    const notice = JSON.stringify({ version: 1, keys, isShare });
     return [op.put(`${this.settings.prefix}returned`, notice, { lease })];
   }
 
@@ -149,12 +149,13 @@ export class Notices {
     if (name === "recalled") this.applyRecall(fieldsOf(keyValue));
     if (name === "reset") this.buckets.forget(keyValue.text(), keyValue.modRevision);
     if (name !== "returned") return;
-    const { version, keys } = fieldsOf(keyValue);
+    const { version, keys, isShare } = fieldsOf(keyValue);
     if (version !== 1 || !Array.isArray(keys)) return;
     for (const key of keys) {
       const bucket = this.buckets.find(String(key));
       if (bucket === undefined) continue;
       bucket.returnedRevision = keyValue.modRevision;
+      bucket.hasReturns ||= isShare !== true;
       if (bucket.excess > 0 && bucket.revision < keyValue.modRevision) this.listener.onExcess(bucket);
     }
   }

@@ -321,7 +321,8 @@ export class Refill {
     bucket.available += credits - excess;
     bucket.excess = excess;
     // An excess only hides credits that are returned, so it costs no write before there are any.
-    if (excess > 0 && (this.hasRefunds || bucket.returnedRevision > 0)) this.returnLater(bucket);
+    const hasReturns = this.hasRefunds || bucket.hasReturns || bucket.returnedRevision > bucket.revision;
+    if (excess > 0 && hasReturns) this.returnLater(bucket);
   }
 
   private giveUp(bucket: Bucket): number {

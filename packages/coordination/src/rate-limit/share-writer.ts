@@ -234,7 +234,7 @@ export class ShareWriter {
             .nested();
         });
         const { results, revision } = await beginTxn(coordinator.caller)
-          .do(...writes, ...this.notices.noticeOf(keys, lease))
+          .do(...writes, ...this.notices.noticeOf(keys, lease, true))
           .commit(writeOptions);
         coordinator.history.noteWrite(`${settings.prefix}reset`, revision);
         for (const [index, key] of keys.entries()) {

@@ -4,6 +4,7 @@
 
 import type { Connection, OpenStream, StreamListener } from "@quorate/client";
 import {
+  decode,
   kvService,
   type LeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
@@ -19,7 +20,7 @@ import type { LeaseLog } from "./lease-log.ts";
 function isReadingTxn(path: string, message: Uint8Array): boolean {
   return (
     path === kvService.methods.txn.path &&
-    TxnRequest.decode(message).success.every(({ request }) => request?.case === "requestRange")
+    decode(TxnRequest, message).success.every(({ request }) => request?.case === "requestRange")
   );
 }
 
