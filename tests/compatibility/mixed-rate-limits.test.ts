@@ -97,6 +97,9 @@ test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async
       allowed.push(others.length * each + (await useUp(busy, "k")));
     }
     const [before = 0, now = 0] = allowed;
-    assert.ok(before <= now && now <= quota.limit, `${count} replicas with ${each} requests: ${allowed}`);
+    assert.ok(
+      before <= now && now <= quota.limit,
+      `${count} replicas with ${each} requests: ${now} of ${before}`,
+    );
   }
 });

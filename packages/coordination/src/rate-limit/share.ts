@@ -1,7 +1,5 @@
 /** One limiter's share of one window: the credits of every key that it may use without a write, and what it has used of them. */
 
-import type { PoolSettings } from "./pool-context.ts";
-
 /** A write for a key has an operation for each holder, and etcd allows 128 on the way into a nested transaction. */
 export const holdersMax = 16;
 /** A smaller share saves fewer writes than its recall costs. */
@@ -17,7 +15,10 @@ export function reserveOf(limit: number): number {
 }
 
 /** The share that each of so many limiters claims, or 0. It is below a batch, so a crash strands no more of a key than a batch does. */
-export function shareSizeOf({ limit, batchSize, windowMs }: PoolSettings, limiters: number): number {
+export function shareSizeOf(
+  { limit, batchSize, windowMs }: Readonly<Record<"limit" | "batchSize" | "windowMs", number>>,
+  limiters: number,
+): number {
   const size = Math.min(sizeMax, batchSize - 1, Math.floor(reserveOf(limit) / Math.max(6, limiters)));
   return size < sizeMin || limiters > holdersMax || windowMs < windowMsMin ? 0 : size;
 }
