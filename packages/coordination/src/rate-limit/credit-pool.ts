@@ -168,7 +168,11 @@ export class CreditPool {
     const shared = this.shares.refund(buckets.startMs, stored, cost - credits);
     if (bucket === undefined) return;
     bucket.taken = Math.max(0, bucket.taken - shared);
-    if (shared > 0 && bucket.excess > 0) this.refill.returnLater(bucket);
+    // An excess hides the refund until it is returned, so the next request waits for that.
+    if (shared > 0 && bucket.excess > 0) {
+      bucket.returnedRevision = Math.max(bucket.returnedRevision, bucket.revision + 1);
+      this.refill.returnLater(bucket);
+    }
     if (buckets.hasEvicted && credits + shared < cost) {
       bucket.owed += cost - credits - shared;
       this.refill.returnLater(bucket);

@@ -142,6 +142,27 @@ export class RateLimitUsers implements PrimitiveUsers {
       if (writes > writesMax) round.fail("XP15", `${id} was written ${writes} times for a limit of ${limit}`);
     }
     await this.checkBatches(round.random.pick(replicas));
+    await this.checkShares(replicas);
+  }
+
+  /** Each replica uses its share of a key, and the last one then takes the rest. The bursts seldom use up a key that has shares. */
+  private async checkShares(replicas: readonly Replica[]): Promise<void> {
+    const options = { limit: 48, windowMs: 365 * 86_400_000, batchSize: 5 };
+    const used = new Map<number, number>();
+    for (const replica of replicas) {
+      const limiter = replica.client.rateLimit("shared", options);
+      for (let left = replica === replicas.at(-1) ? options.limit / 4 : 1; left > 0; left--) {
+        const outcome = await replica.attempt("rate limit", limiter.consume("", 4), ["busy"]);
+        if (outcome.kind !== "ok" || !outcome.value.isAllowed) return;
+        const total = (used.get(outcome.value.resetAtMs) ?? 0) + 4;
+        used.set(outcome.value.resetAtMs, total);
+        if (total > options.limit)
+          this.round.failUnlessRolledBack(
+            "XP13",
+            `replicas with shares have used ${total} credits of ${options.limit}`,
+          );
+      }
+    }
   }
 
   /** A lone caller's batches double up to `batchSize`. Faults and other replicas leave the bursts too much slack to show that. */
