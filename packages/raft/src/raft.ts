@@ -1183,6 +1183,10 @@ export class Raft implements AckedIndexes, CoreView {
 
   private advanceState(message: Message, progress: Progress): void {
     if (progress.state === ProgressState.probe) {
+      // A follower that has received two snapshots acknowledges the earlier one first. Going back to it would need a third,
+      // and so would each acknowledgement after that.
+      const first = this.log.firstIndex();
+      if (progress.match + 1 < first && progress.next >= first) return;
       progress.becomeReplicate();
     } else if (progress.state === ProgressState.replicate) {
       progress.inflights.freeUpTo(message.index);
