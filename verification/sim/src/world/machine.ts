@@ -204,9 +204,11 @@ export class Machine {
     disk.script = this.script;
     return [
       disk,
-      new StateDisk((callback, slowByUs) => {
+      new StateDisk((callback, slowByUs, isEmpty = false) => {
         const usualUs = stateRandom.delayUs(plan.diskUs.minUs, plan.diskUs.meanUs) * 2;
-        time.after(usualUs + slowByUs, Priority.disk, callback);
+        // A restore pauses with an empty commit after each step, which only passes through LMDB's thread (seed 2101817).
+        const emptyUs = 300;
+        time.after((isEmpty ? emptyUs : usualUs) + slowByUs, Priority.disk, callback);
       }),
     ];
   }

@@ -17,6 +17,9 @@ import {
 } from "@quorate/store";
 import type { ProcessGate } from "../process-gate.ts";
 
+/** Calls back after a commit's usual latency plus `slowByUs`. For an empty commit, LMDB neither writes nor syncs. */
+type Later = (callback: () => void, slowByUs: number, isEmpty?: boolean) => void;
+
 function newMedium(): MemoryBackend {
   return new MemoryBackend({ settling: "manual", isPersistent: true });
 }
@@ -31,10 +34,10 @@ export class StateDisk {
   private stalls = 0;
   private readonly waiting: (() => void)[] = [];
   private medium = newMedium();
-  private readonly later: (callback: () => void, slowByUs: number) => void;
+  private readonly later: Later;
 
-  /** `later` calls back after a commit's usual latency plus `slowByUs`. By default, commits take no time. */
-  constructor(later: (callback: () => void, slowByUs: number) => void = (callback) => callback()) {
+  /** By default, commits take no time. */
+  constructor(later: Later = (callback) => callback()) {
     this.later = later;
   }
 
@@ -98,10 +101,14 @@ export class StateDisk {
       count: (low, high) => medium.count(low, high),
       commit: (changes: Changes, done) => {
         check();
+        let isEmpty = true;
+        changes.forEach(() => {
+          isEmpty = false;
+        });
         medium.commit(changes, (error) => {
           if (gate.isAlive) done(error);
         });
-        later(settle, this.slowByUs);
+        later(settle, this.slowByUs, isEmpty);
       },
       commitNow: (changes) => {
         check();
