@@ -65,34 +65,35 @@ describe("snapshots for followers that lag (Raft §7)", () => {
     cluster.heal();
   });
 
-  test("§7: a late acknowledgement of an earlier snapshot does not cause another snapshot", () => {
-    const { cluster, leader } = behind({ asyncStorageWrites: true });
-    const late = cluster.get(3);
-    const deliverSnapshot = (): void => {
-      const [message] = leader.receive(MessageType.MsgHeartbeatResp, { from: 3, term: 2 });
-      assert.equal(message?.type, MessageType.MsgSnap);
-      late.node.step(message);
-      late.process();
-      leader.node.reportSnapshot(3, true);
-    };
-    deliverSnapshot();
-    // The log is compacted again while the follower installs the first snapshot.
-    cluster.propose(1, "d");
-    leader.compact(leader.appliedIndex, text("abcd"));
-    deliverSnapshot();
-    cluster.propose(1, "e");
+  for (const isLost of [false, true])
+    test(`§7: a late acknowledgement of an earlier snapshot causes ${isLost ? "another if the later one is lost" : "no further snapshot"}`, () => {
+      const { cluster, leader } = behind({ asyncStorageWrites: true });
+      const late = cluster.get(3);
+      const deliverSnapshot = (arrives = true): void => {
+        const [message] = leader.receive(MessageType.MsgHeartbeatResp, { from: 3, term: 2 });
+        assert.equal(message?.type, MessageType.MsgSnap);
+        if (arrives) late.node.step(message);
+        late.process();
+        leader.node.reportSnapshot(3, true);
+      };
+      deliverSnapshot();
+      // The log is compacted again while the follower installs the first snapshot.
+      cluster.propose(1, "d");
+      leader.compact(leader.appliedIndex, text("abcd"));
+      deliverSnapshot(!isLost);
+      cluster.propose(1, "e");
 
-    const sent = leader.receive(MessageType.MsgAppResp, { from: 3, term: 2, index: 5 });
-    assert.deepEqual(
-      sent.map(({ type, index }) => [type, index]),
-      [[MessageType.MsgApp, 6]],
-    );
-    cluster.heal();
-    cluster.tick(2);
-    assert.equal(late.appliedTexts().at(-1), "e");
-    assert.equal(progressOf3(leader).state, ProgressState.replicate);
-    assert.equal(leader.eventsOf("snapshot-sent").length, 2);
-  });
+      const sent = leader.receive(MessageType.MsgAppResp, { from: 3, term: 2, index: 5 });
+      assert.deepEqual(
+        sent.map(({ type, index }) => [type, index]),
+        [[MessageType.MsgApp, 6]],
+      );
+      cluster.heal();
+      cluster.tick(2);
+      assert.equal(late.appliedTexts().at(-1), "e");
+      assert.equal(progressOf3(leader).state, ProgressState.replicate);
+      assert.equal(leader.eventsOf("snapshot-sent").length, isLost ? 3 : 2);
+    });
 
   test("§7: are not sent to a follower that has been inactive", () => {
     const { leader } = behind();
