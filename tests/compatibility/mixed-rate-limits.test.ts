@@ -17,7 +17,10 @@ async function setUp(context: TestContext) {
   const open = async (version: typeof current) => {
     const client: Client = await version.connect({ endpoints });
     stack.defer(() => client.close());
-    return { client, limiter: client.rateLimit("api", quota) };
+    return {
+      client,
+      limiter: client.rateLimit("api", { ...quota, ...(version === current && { shares: true }) }),
+    };
   };
   const { client } = await open(current);
   const guards = async (): Promise<number> =>
@@ -72,6 +75,13 @@ test("rate limit: replicas give up their shares for a client of 0.7.0, and claim
   assert.equal(await useUp(limiter, "later"), 140);
 });
 
+test("rate limit: by default, a client of 0.7.0 gets the whole limit beside a replica of this release", async (context) => {
+  await using scene = await setUp(context);
+  await (await scene.open(current)).client.rateLimit("plain", quota).consume("other");
+  const limiter = (await scene.open(scene.former)).client.rateLimit("plain", quota);
+  assert.equal((await limiter.consume("k", 150)).isAllowed, true);
+});
+
 test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async (context) => {
   await using scene = await setUp(context);
   const connect = (version: typeof current) =>
@@ -79,18 +89,21 @@ test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async
   const sides = [await connect(scene.former), await connect(current)];
   for (const [count, each] of [
     [3, 0],
-
+    [3, 5],
     [3, 13],
     [3, 20],
     [6, 3],
-
+    [10, 3],
+    [30, 0],
     [30, 3],
   ] as const) {
     const allowed: number[] = [];
     for (const [side, replicas] of sides.entries()) {
       const [busy = assert.fail(), ...others] = replicas
         .slice(0, count)
-        .map(({ client }) => client.rateLimit(`${side}-${count}-${each}`, quota));
+        .map(({ client }) =>
+          client.rateLimit(`${side}-${count}-${each}`, { ...quota, ...(side === 1 && { shares: true }) }),
+        );
       await Promise.all([busy, ...others].map((limiter) => limiter.consume("first")));
       for (const limiter of others)
         for (let made = 0; made < each; made++) assert.ok((await limiter.consume("k")).isAllowed);

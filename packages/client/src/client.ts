@@ -465,6 +465,7 @@ export class Client implements AsyncDisposable {
       options?.limit,
       options?.windowMs,
       options?.batchSize,
+      Boolean(options?.shares),
       options?.keysMax,
       options?.timeoutMs,
     ];

@@ -40,19 +40,18 @@ test("peek() uses no credit, and counts this replica's batch as unused while it 
       replica.client.rateLimit("api", options),
       start("b").client.rateLimit("api", options),
     ];
-    // The share and the first batch.
-    for (let used = 0; used < 16; used++) await own.consume();
+    for (let used = 0; used < 8; used++) await own.consume();
     replica.delayResponse(1000);
-    const next = own.consume();
+    const ninth = own.consume();
     await sleep(500);
     const remaining = async (): Promise<number[]> => [
       (await own.peek()).remaining,
       (await other.peek()).remaining,
     ];
-    assert.deepEqual(await remaining(), [84, 74]);
-    await next;
-    assert.deepEqual(await remaining(), [83, 74]);
-    assert.deepEqual(await remaining(), [83, 74]);
+    assert.deepEqual(await remaining(), [92, 84]);
+    await ninth;
+    assert.deepEqual(await remaining(), [91, 84]);
+    assert.deepEqual(await remaining(), [91, 84]);
   }));
 
 test("peek() counts the credits that this replica used before its clock left the window and returned", () =>

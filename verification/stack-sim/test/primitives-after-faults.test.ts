@@ -128,8 +128,7 @@ async function useUp(limiter: RateLimiter): Promise<number> {
   return allowed;
 }
 
-/** Batches of this size leave no room for shares, so the first request writes. */
-const perMinute = { limit: 100, windowMs: 60_000, batchSize: 4 };
+const perMinute = { limit: 100, windowMs: 60_000 };
 
 test("a rate limit uses no credits that the store has not counted, after a request with an unknown outcome", () =>
   withClients(async ({ start, sleep }) => {

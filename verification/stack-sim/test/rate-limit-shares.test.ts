@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Client, RateLimiter, RateLimitOptions } from "@quorate/client";
 import { type Scene, withBothClients, withClients } from "./scripted-clients.ts";
 
-const hourly = { limit: 150, windowMs: 3_600_000 };
+const hourly = { limit: 150, windowMs: 3_600_000, shares: true };
 const share = 12;
 const prefix = "/quorate/rate-limit/api/";
 
@@ -223,6 +223,26 @@ test("shares: a reset clears what the shares have given", () =>
       assert.equal(await useUp(a.limiter), 150);
       assert.equal(await useUp(b.limiter), 0);
     }
+  }));
+
+test("shares: a reset leaves the use of a replica whose clock is in the next window", () =>
+  withClients(async (scene) => {
+    const { a, b } = await startReplicas(scene, 2, { ...hourly, windowMs: 60_000 });
+    await scene.sleepUntil(58_000);
+    b.skewMs = 3_000;
+    for (let used = 0; used < share; used++) await b.limiter.consume("k");
+    await a.limiter.reset("k");
+    await scene.sleepUntil(62_000);
+    assert.equal(share + (await useUp(a.limiter)) + (await useUp(b.limiter)), 150);
+  }));
+
+test("shares: by default there are none, so replicas that exit take nothing of other keys", () =>
+  withClients(async (scene) => {
+    const options = { limit: 150, windowMs: 3_600_000 };
+    const { a, b, c } = await startReplicas(scene, 3, options);
+    for (const { client } of [b, c]) client.destroy(new Error("killed"));
+    assert.equal((await a.limiter.peek("k")).remaining, 150);
+    assert.equal(await useUp(a.limiter), 150);
   }));
 
 test("shares: a batchSize of 1 has none, and is exact even beside replicas that have some", () =>

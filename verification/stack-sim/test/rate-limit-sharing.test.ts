@@ -63,8 +63,7 @@ test("rate limit: a refund reaches a replica that has found the key used up, des
 test("rate limit: refunds within a batch go back after a second, and cost no write each", () =>
   withClients(async ({ start, sleep }) => {
     const { client } = start("a");
-    // Batches of this size leave no room for shares.
-    const limiter = client.rateLimit("api", { ...perMinute, batchSize: 4 });
+    const limiter = client.rateLimit("api", perMinute);
     await limiter.consume();
     const before = await revisionOf(client);
     for (let count = 0; count < 50; count++) {

@@ -19,6 +19,8 @@ export type QuorateStoreOptions = {
   readonly limitMax?: number;
   /** As for `client.rateLimit`. Default: a tenth of the limit, or 1 if the limit is a function. */
   readonly batchSize?: number;
+  /** As for `client.rateLimit`. A limit that is a function gets none. Default: false. */
+  readonly shares?: boolean;
   /** How many keys this replica keeps in memory; default 100,000. Beyond that, it asks the cluster again about the least recent ones. */
   readonly keysMax?: number;
   /** How long a request waits for the cluster before the store fails; default 2,000. */
@@ -29,6 +31,7 @@ const optionNames: OptionNames<QuorateStoreOptions> = {
   name: true,
   limitMax: true,
   batchSize: true,
+  shares: true,
   keysMax: true,
   timeoutMs: true,
 };
@@ -81,8 +84,6 @@ export class QuorateStore {
     try {
       this.limiter = this.createLimiter(limit, windowMs);
       this.limiter?.pool.allowEviction();
-      // The middleware compares the count with a key's own limit, which may be below a share.
-      if (this.hasLimitFunction) this.limiter?.pool.declineShares();
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;
@@ -130,7 +131,7 @@ export class QuorateStore {
   }
 
   private createLimiter(given: unknown, windowMs: number): RateLimiter | null {
-    const { name, limitMax, keysMax, timeoutMs } = this.options;
+    const { name, limitMax, shares, keysMax, timeoutMs } = this.options;
     const isFunction = this.hasLimitFunction;
     if (isFunction && limitMax === undefined)
       throw this.invalid("cannot call the limit function", "set its option limitMax to the highest limit");
@@ -143,6 +144,8 @@ export class QuorateStore {
       limit,
       windowMs,
       ...(batchSize !== undefined && { batchSize }),
+      // The middleware compares the count with a key's own limit, which may be below a share.
+      ...(shares !== undefined && !isFunction && { shares }),
       ...(keysMax !== undefined && { keysMax }),
       ...(timeoutMs !== undefined && { timeoutMs }),
     });

@@ -160,7 +160,11 @@ test("a limit function gives each key its own limit", async (context) => {
 });
 
 test("a limit function with a batchSize gets no shares, which could exceed a low limit", async (context) => {
-  const replicas = await startReplicas(context, { limit: () => 1 }, { limitMax: 1_000, batchSize: 20 });
+  const replicas = await startReplicas(
+    context,
+    { limit: () => 1 },
+    { limitMax: 1_000, batchSize: 20, shares: true },
+  );
   const responses = [];
   for (const { get } of replicas) responses.push((await get()).status);
   assert.deepEqual(responses, [200, 429, 429]);

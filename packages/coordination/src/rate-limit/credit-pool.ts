@@ -91,11 +91,6 @@ export class CreditPool {
     this.buckets.evictsKeys = true;
   }
 
-  /** Claims no shares, so that each key's first decision knows what the other replicas have taken. */
-  declineShares(): void {
-    this.shareWriter.decline();
-  }
-
   consume(
     stored: string,
     cost: number,
@@ -188,15 +183,23 @@ export class CreditPool {
     try {
       await this.lease.use(bucket.startMs, 1, async (lease) => {
         const registryRevision = this.registry?.revision ?? 0;
+        const notice = {
+          version: 1,
+          startMs: bucket.startMs,
+          windowMs: this.settings.windowMs,
+          keys: [bucket.key],
+        };
         const { revision, results } = await beginTxn(this.coordinator.caller)
           .do(
             op.delete({ prefix: this.buckets.prefixOf(bucket) }),
             op.put(`${this.settings.prefix}reset`, bucket.key, { lease }),
+            op.put(`${this.settings.prefix}reset-window`, JSON.stringify(notice), { lease }),
             ...(this.registry === null ? [] : [op.range({ prefix: this.registry.prefix })]),
           )
           .commit({ timeoutMs: this.settings.timeoutMs });
-        this.registry?.load(results[2]?.keyValues ?? [], revision, registryRevision);
+        this.registry?.load(results[3]?.keyValues ?? [], revision, registryRevision);
         noteRestore(bucket, seenRevision, revision);
+        this.shares.forget(bucket.startMs, bucket.key, revision);
         this.buckets.forget(bucket.key, revision);
       });
     } catch (error) {

@@ -147,7 +147,16 @@ export class Notices {
     if (type === "delete") return;
     if (name.startsWith("registered/") && this.registry?.hasFormer) this.shares.endAll();
     if (name === "recalled") this.applyRecall(fieldsOf(keyValue));
-    if (name === "reset") this.buckets.forget(keyValue.text(), keyValue.modRevision);
+    if (name === "reset") {
+      // This notice names no window, so the shares keep their use.
+      for (const share of this.shares.all) this.shares.close(share, keyValue.text());
+      this.buckets.forget(keyValue.text(), keyValue.modRevision);
+    }
+    if (name === "reset-window") {
+      const named = this.shareIn(fieldsOf(keyValue));
+      if (named !== null)
+        for (const key of named.keys) this.shares.forget(named.share.startMs, key, keyValue.modRevision);
+    }
     if (name !== "returned") return;
     const { version, keys, isShare } = fieldsOf(keyValue);
     if (version !== 1 || !Array.isArray(keys)) return;
@@ -160,16 +169,18 @@ export class Notices {
     }
   }
 
-  private applyRecall({
-    version,
-    startMs,
-    windowMs,
-    keys,
-    isFinal,
-  }: Readonly<Record<string, unknown>>): void {
+  private applyRecall(fields: Readonly<Record<string, unknown>>): void {
+    const named = this.shareIn(fields);
+    if (named === null) return;
+    this.shares.recall(named.share, named.keys);
+    if (fields["isFinal"] === true) this.shares.end(named.share);
+  }
+
+  /** This limiter's share of the window that a notice names, with the notice's keys. */
+  private shareIn({ version, startMs, windowMs, keys }: Readonly<Record<string, unknown>>) {
     const share = windowMs === this.settings.windowMs ? this.shares.find(Number(startMs)) : undefined;
-    if (share === undefined || version !== 1 || !Array.isArray(keys)) return;
-    this.shares.recall(share, keys.map(String));
-    if (isFinal === true) this.shares.end(share);
+    return share === undefined || version !== 1 || !Array.isArray(keys)
+      ? null
+      : { share, keys: keys.map(String) };
   }
 }

@@ -12,6 +12,8 @@ export type PoolSettings = {
   readonly batchSize: number;
   readonly keysMax: number;
   readonly timeoutMs: number;
+  /** Whether it claims shares. It respects those of others in any case. */
+  readonly hasShares: boolean;
 };
 
 /** The first argument of each part's constructor. */

@@ -1,7 +1,7 @@
 /** A rate limit, which charges each request to its own pool of credits, and to one for each other window that replicas use. */
 
 import { createHash } from "node:crypto";
-import { checkInteger, checkOptions, type Rules } from "@quorate/etcd-client/arguments";
+import { checkInteger, checkOptions, type Rules, rule } from "@quorate/etcd-client/arguments";
 import { ClientError, closedError } from "@quorate/etcd-client/error";
 import type { Coordinator } from "../coordinator.ts";
 import type { RateLimitResult } from "./bucket.ts";
@@ -21,10 +21,14 @@ export type RateLimitOptions = {
   /**
    * How many credits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
    * while each other replica still has up to `batchSize` − 1 unused credits. A `batchSize` of 1 makes the limit exact, but needs a write
-   * for each allowed request and each refund. From 5, a replica may also have a share of every key, smaller than a batch, which needs no
-   * write. A crash loses that share until the window ends. Default: a tenth of `limit`, rounded up.
+   * for each allowed request and each refund. Default: a tenth of `limit`, rounded up.
    */
   readonly batchSize?: number;
+  /**
+   * Gives each key's first credits without a write, from this replica's share of every key. While a replica is paused or cut off, and
+   * after a crash until the window ends, all keys lack its share. Set it only when no replica of 0.7.0 is left. Default: false.
+   */
+  readonly shares?: boolean;
   /** How many different keys this replica accepts per window. A request for a further key fails with `busy`. Default: 100,000. */
   readonly keysMax?: number;
   /**
@@ -38,6 +42,7 @@ const optionNames: Rules<RateLimitOptions> = {
   limit: true,
   windowMs: true,
   batchSize: true,
+  shares: rule.flag,
   keysMax: true,
   timeoutMs: true,
 };
@@ -77,7 +82,16 @@ export class RateLimiter {
     const subject = `rate limit "${name}"`;
     const { limit, windowMs } = this;
     const localLengths = coordinator.share(`${prefix}lengths`, () => new Set<number>()).add(windowMs);
-    this.settings = { prefix, subject, limit, windowMs, batchSize, keysMax, timeoutMs };
+    this.settings = {
+      prefix,
+      subject,
+      limit,
+      windowMs,
+      batchSize,
+      keysMax,
+      timeoutMs,
+      hasShares: Boolean(options.shares),
+    };
     this.registry = new WindowRegistry(prefix, this.settings, localLengths);
     this.pool = new CreditPool(coordinator, this.settings, this.registry);
   }

@@ -51,7 +51,8 @@ export class ShareWriter {
     this.shares = deps.shares;
     this.lease = deps.lease;
     this.notices = deps.notices;
-    if (shareSizeOf(context.settings, 1) === 0 || context.registry === null) this.decline();
+    if (!context.settings.hasShares || shareSizeOf(context.settings, 1) === 0 || context.registry === null)
+      this.decline();
   }
 
   /** Whether a share or the guard remains, for which the pool must keep its watch. */
@@ -61,7 +62,7 @@ export class ShareWriter {
   }
 
   /** Makes no further claims. */
-  decline(): void {
+  private decline(): void {
     this.triedMs = Number.POSITIVE_INFINITY;
   }
 

@@ -136,7 +136,6 @@ export class WindowBuckets {
 
   /** Applies the reset of a key at `revision`. */
   forget(key: string, revision: number): void {
-    this.shares.forget(this.startMs, key, revision);
     const bucket = this.buckets.get(key);
     if (bucket === undefined || bucket.revision >= revision) return;
     Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, owed: 0, excess: 0 });

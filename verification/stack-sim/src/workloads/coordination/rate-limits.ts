@@ -1,6 +1,6 @@
 /**
  * Bursts of requests against one rate limit, with refunds, resets and peeks. The replicas' clocks differ by less than 30 s. On a
- * second rate limit, the replicas disagree about the window. The two highest limits have shares.
+ * second rate limit, the replicas disagree about the window. One setting has shares.
  */
 
 import type { RateLimiter, RateLimitOptions } from "@quorate/client";
@@ -28,12 +28,12 @@ class Usage {
   hasStranded = false;
 }
 
-const settings: readonly Required<Pick<RateLimitOptions, "limit" | "windowMs" | "batchSize">>[] = [
+const settings: readonly (RateLimitOptions & { readonly batchSize: number })[] = [
   { limit: 3, windowMs: 2000, batchSize: 1 },
   { limit: 12, windowMs: 4000, batchSize: 3 },
   { limit: 30, windowMs: 60_000, batchSize: 3 },
   { limit: 200, windowMs: 3_600_000, batchSize: 20 },
-  { limit: 48, windowMs: 5000, batchSize: 5 },
+  { limit: 48, windowMs: 5000, batchSize: 5, shares: true },
 ];
 
 /** A rejection waits a second for shares, by a clock that may be fast. */
@@ -104,7 +104,7 @@ export class RateLimitUsers implements PrimitiveUsers {
       // A reset of one window also empties the batches of replicas whose clocks are in another.
       if (hasStranded || id.endsWith("/b")) continue;
       const sharesMax =
-        limit < 48
+        this.options.shares !== true
           ? 0
           : (this.holders.get(Number.parseInt(id, 10))?.size ?? 0) *
             Math.min(batchSize - 1, Math.floor(limit / 12));
@@ -147,7 +147,7 @@ export class RateLimitUsers implements PrimitiveUsers {
 
   /** Each replica uses its share of a key, and the last one then takes the rest. The bursts seldom use up a key that has shares. */
   private async checkShares(replicas: readonly Replica[]): Promise<void> {
-    const options = { limit: 48, windowMs: 365 * 86_400_000, batchSize: 5 };
+    const options = { limit: 48, windowMs: 365 * 86_400_000, batchSize: 5, shares: true };
     const used = new Map<number, number>();
     for (const replica of replicas) {
       const limiter = replica.client.rateLimit("shared", options);
