@@ -74,6 +74,8 @@ const copiedBytesMax = 1024 * 1024;
 const messageBytesMax = 2 ** 31;
 /** Longer than two relays take to give up on a member. */
 const replyWaitMs = 4000;
+/** The other process may be paused. */
+const finishWaitMs = 1000;
 
 export class CallLink {
   /** Resolves when the socket has closed, for any reason. */
@@ -136,6 +138,13 @@ export class CallLink {
 
   close(): void {
     this.socket.destroy();
+  }
+
+  /** Closes the link once the other side has read all. A write to a closed socket would fail there, and discard what is unread. */
+  finish(): void {
+    this.socket.off("data", this.onData).resume().end();
+    const timer = setTimeout(() => this.close(), finishWaitMs);
+    void this.closed.then(() => clearTimeout(timer));
   }
 
   private read(chunk: Buffer): void {

@@ -204,7 +204,7 @@ async function runAsGuest(): Promise<boolean> {
     if (!socket.destroyed) upstream.link.note(ping);
   });
   // That note is sent in a microtask, and must precede the end of the link.
-  const leave = (): void => void setImmediate(() => upstream.link.close());
+  const leave = (): void => void setImmediate(() => upstream.link.finish());
   stopping.signal.addEventListener("abort", leave);
   if (stopping.signal.aborted) leave();
   const cancelPings = watchOwner(upstream.link, () => ping);
