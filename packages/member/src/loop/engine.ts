@@ -179,7 +179,7 @@ export class Engine implements LoopContext {
     conditions.polled.push(this.progress);
     this.ticker = new Ticker(this, conditions);
     this.proposals = new Proposals(this, conditions, this.batcher);
-    this.flusher = new StateFlusher(this);
+    this.flusher = new StateFlusher(this, () => this.snapshotter.isViewCrowding);
     this.diskSpace = new DiskSpace(this, conditions, {
       untilWritten: () => nextIteration(clock).then(() => this.writer.drained()),
       commit: () => this.flusher.commit(),

@@ -10,6 +10,8 @@ import type { TransferEnd } from "./snapshot-retries.ts";
 
 /** How long a snapshot and the log after it are kept once it is no longer requested or awaited. */
 export const snapshotKeptMs = 30_000;
+/** The same for a view that commits wait for. */
+const crowdingKeptMs = 500;
 /** How long a refused offer is repeated, besides ten times its pass. Then it is measured again, because the state may have shrunk. */
 const refusedKeptMs = 120_000;
 
@@ -44,6 +46,10 @@ export class SnapshotViews {
   get preparedIndex(): number | null {
     const view = this.views.at(-1);
     return view?.stage === "new" && view.pinned.isOpen ? view.pinned.index : null;
+  }
+
+  get hasOpen(): boolean {
+    return this.views.some(({ pinned }) => pinned.isOpen);
   }
 
   get isMeasuring(): boolean {
@@ -113,8 +119,9 @@ export class SnapshotViews {
   }
 
   /** Called ten times per second. */
-  poll(nowMs: number): void {
-    for (const { pinned, stage, untilMs } of this.views) {
+  poll(nowMs: number, holdsCommitsBack: boolean): void {
+    for (const { pinned, stage, untilMs: usualMs } of this.views) {
+      const untilMs = holdsCommitsBack && pinned.isOpen ? usualMs - snapshotKeptMs + crowdingKeptMs : usualMs;
       const isLost = !pinned.isOpen && stage !== "refused";
       const hasShrunk = stage === "refused" && this.stateBytes() < 0.9 * this.refusedBytes;
       if (!isLost && ((nowMs < untilMs && !hasShrunk) || this.isNeeded(pinned))) continue;

@@ -272,6 +272,15 @@ export class Snapshotter {
     this.hasLostView = false;
   }
 
+  /**
+   * Whether a commit could take the volume's last bytes. Under a view it grows the file, which never shrinks, and without room for its own
+   * snapshot the log could never be compacted again.
+   */
+  get isViewCrowding(): boolean {
+    const volume = this.views.hasOpen ? this.around.stateVolume()?.volume : undefined;
+    return volume !== undefined && volume.availableBytes() < volume.reserveBytes() / 2;
+  }
+
   private get hasRoomForCopy(): boolean {
     const { volume } = this.loop.log;
     const stateBytes = this.around.stateVolume()?.fileBytes() ?? 0;
@@ -319,7 +328,7 @@ export class Snapshotter {
   poll(nowMs: number): void {
     this.retries.poll(nowMs);
     if (this.hasOwnDisk) {
-      this.views.poll(nowMs);
+      this.views.poll(nowMs, this.isViewCrowding);
       if (nowMs >= (this.lightNotBeforeMs ?? 0)) this.checkLog(nowMs);
       return;
     }

@@ -13,6 +13,7 @@ import type { LoopContext } from "./context.ts";
 export class StateFlusher {
   private readonly loop: LoopContext;
   private readonly durable: DurableState | null;
+  private readonly shouldWait: () => boolean;
   private begunAtMs: number | null = null;
   private begunAtIndex: number;
   private nextDueMs = 0;
@@ -23,8 +24,10 @@ export class StateFlusher {
   private committing: Promise<void> | null = null;
   private waiting: (() => void)[] = [];
 
-  constructor(loop: LoopContext) {
+  /** While `shouldWait` is true, only a full buffer or a stop begins a commit. The log keeps the entries meanwhile. */
+  constructor(loop: LoopContext, shouldWait: () => boolean) {
     const { replica } = loop;
+    this.shouldWait = shouldWait;
     this.loop = loop;
     this.durable = replica.durable;
     this.begunAtIndex = replica.applied;
@@ -67,7 +70,7 @@ export class StateFlusher {
     const { limits, replica } = this.loop;
     const entries = replica.applied - this.begunAtIndex;
     const isDue = entries >= limits.flushEntries || durable.bufferedBytes >= limits.flushBytes;
-    if (!isDue && durable.isCommitFull !== true) return false;
+    if (durable.isCommitFull !== true && (!isDue || this.shouldWait())) return false;
     this.flush();
     return true;
   }
@@ -76,7 +79,8 @@ export class StateFlusher {
   poll(nowMs: number): void {
     const { durable } = this;
     if (durable === null || durable.isFlushing || nowMs < this.nextDueMs) return;
-    if (durable.pendingRecords > 0 || this.loop.replica.applied > durable.durableIndex) this.flush();
+    const hasChanges = durable.pendingRecords > 0 || this.loop.replica.applied > durable.durableIndex;
+    if (hasChanges && !this.shouldWait()) this.flush();
   }
 
   /** Resolves when no commit is in flight. */
@@ -109,7 +113,7 @@ export class StateFlusher {
     // The caller may be inside an iteration.
     await nextIteration(loop.clock);
     while (durable !== null && durable.durableIndex < this.wantedIndex && loop.isRunning && !this.hasFailed) {
-      this.flush();
+      if (!this.shouldWait()) this.flush();
       // While an entry is applied in parts, or a snapshot is restored, no commit begins.
       if (!durable.isFlushing) return;
       await new Promise<void>((resolve) => this.waiting.push(resolve));
