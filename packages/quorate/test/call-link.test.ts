@@ -12,7 +12,10 @@ async function socketPair(context: TestContext): Promise<readonly [Socket, Socke
   const path = join(scratch(context), "socket");
   const server = createServer({ allowHalfOpen: true }).listen(path);
   const client = connect(path);
-  const [[accepted]] = await Promise.all([once(server, "connection"), once(client, "connect")]);
+  const [accepted] = await Promise.all([
+    new Promise<Socket>((resolve) => server.once("connection", resolve)),
+    once(client, "connect"),
+  ]);
   server.close();
   context.after(() => void accepted.destroy());
   return [client, accepted];
