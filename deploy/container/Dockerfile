@@ -1,6 +1,6 @@
 # One member of Quorate. The npm package goes in as `npm run release -- --dry-run` leaves it in release/:
 #
-#   docker build --file deploy/container/Dockerfile --tag quorate:0.7.0 release
+#   docker build --file deploy/container/Dockerfile --tag quorate:0.8.0 release
 #
 FROM node:26-slim
 

@@ -3,7 +3,7 @@
 # Each member is a service with a named volume. Replicas of one service would share a named volume, and lose anonymous ones at
 # `docker compose down`.
 x-member: &member
-  image: quorate:0.7.0
+  image: quorate:0.8.0
   command:
     - serve
     - --join=quorate

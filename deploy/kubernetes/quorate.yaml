@@ -77,7 +77,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: quorate }
       containers:
         - name: quorate
-          image: quorate:0.7.0
+          image: quorate:0.8.0
           args:
             - serve
             - --name=$(POD_NAME)
