@@ -74,7 +74,7 @@ test("the skip that keeps all history is stored as these bytes, and compacts not
     raises: true,
     keepsHistory: "all",
   });
-  const bytes = Uint8Array.of(1, 68, 1, 3, 1, 172, 2);
+  const bytes = Uint8Array.of(1, 69, 172, 2);
   assert.deepEqual([[...encodeCommand(skip(300))], decodeCommand(bytes)], [[...bytes], skip(300)]);
   const driver = new Driver();
   for (const revision of [2 ** 51, 2 ** 51 + 1e6, 2 ** 51 + 2e6]) {

@@ -69,6 +69,8 @@ const Kind = {
   guardedTxn: 66,
   raise: 67,
   skip: 68,
+  /** A kind of its own, at which 0.7.0 stops. If that release passed over it, later comparisons of revisions would fail there. */
+  wholeSkip: 69,
 } as const;
 
 /** The revision of the skip that carries a `token-end`, and the format of what follows it. */
@@ -80,9 +82,6 @@ const retentionFormat = 1;
 /** The same for an `add`. */
 const addMark = -2;
 const addFormat = 1;
-/** The same for a skip that keeps all history. */
-const wholeSkipMark = -3;
-const wholeSkipFormat = 1;
 
 /** Kinds of principals. The numbers are stored. */
 const PrincipalKind = { system: 1, user: 2 } as const;
@@ -180,7 +179,7 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
       break;
     case "compaction":
       if (command.keepsHistory === "all") {
-        writer.u8(Kind.skip).signed(wholeSkipMark).u8(wholeSkipFormat).varint(command.revision);
+        writer.u8(Kind.wholeSkip).varint(command.revision);
         break;
       }
       writer
@@ -414,12 +413,13 @@ function readCommand(reader: ByteReader): Command {
       const revision = reader.signed();
       if (revision === tokenEndMark && reader.remaining > 0) return readTokenEnd(reader);
       if (revision === addMark && reader.remaining > 0) return readAdd(reader);
-      if (revision === wholeSkipMark && reader.remaining > 0) return readWholeSkip(reader);
       if (revision !== 0 || reader.remaining === 0)
         return { kind: "compaction", revision, raises: true, keepsHistory: true };
       const { atMs, lostRevision } = decodeStartRecord(reader.keptBlock());
       return { kind: "start-record", atMs, lostRevision };
     }
+    case Kind.wholeSkip:
+      return { kind: "compaction", revision: reader.varint(), raises: true, keepsHistory: "all" };
     case Kind.leaseGrant:
       return { kind: "lease-grant", id: reader.i64be(), ttlSeconds: reader.signed() };
     case Kind.leaseRevoke:
@@ -474,16 +474,6 @@ function readTokenEnd(reader: ByteReader): Command {
 function checkLogoutFormat(format: number, supported: number): void {
   if (format !== supported)
     throw new StoreError("format", `a logout has format ${format}, but this version supports ${supported}`);
-}
-
-function readWholeSkip(reader: ByteReader): Command {
-  const format = reader.u8();
-  if (format !== wholeSkipFormat)
-    throw new StoreError(
-      "format",
-      `a skip has format ${format}, but this version supports ${wholeSkipFormat}`,
-    );
-  return { kind: "compaction", revision: reader.varint(), raises: true, keepsHistory: "all" };
 }
 
 function readAdd(reader: ByteReader): AddCommand {
