@@ -252,6 +252,11 @@ export class Member<Result> {
       : untilAborted(() => this.beginRead(consistency, query, timeoutMs), signal);
   }
 
+  /** Waits and fails as a stale read does, but the member may go on lagging; see {@link allowLag}. @internal */
+  async untilRecovered(): Promise<void> {
+    await this.engine.read(() => undefined, "stale");
+  }
+
   /** Not an async function, whose promise would follow the read's by three more microtasks. */
   private beginRead<Value>(consistency: Consistency, query: () => Value, timeoutMs?: number): Promise<Value> {
     const { engine } = this;
@@ -259,6 +264,7 @@ export class Member<Result> {
       engine.checkFence();
       return query();
     };
+    engine.lagConsent.withhold();
     try {
       return engine.read(
         engine.fence === null || consistency === "stale" ? query : fenced,

@@ -109,6 +109,22 @@ test("a follower that serves serializable reads does not lag", async () => {
   }
 });
 
+test("a follower that renews leases, as its locks do, still lags", async () => {
+  const { all, cluster, spare, put, isBehind } = await lagging();
+  for (let count = 0; count < 10; count++) {
+    await all.run(all.on(spare).renewLeases([1n], {}));
+    await cluster.advance(10);
+    await put();
+  }
+  let behind = 0;
+  for (let count = 0; count < 10; count++) {
+    await cluster.advance(3);
+    await put();
+    behind += Number(isBehind(spare));
+  }
+  assert.ok(behind >= 8, `it was behind after ${behind} of 10 writes`);
+});
+
 for (const fault of ["paused", "slow"])
   test(`a ${fault} follower of the quorum delays one write, by less than a heartbeat`, async () => {
     const { cluster, needed, put, timed } = await lagging();

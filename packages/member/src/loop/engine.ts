@@ -299,7 +299,6 @@ export class Engine implements LoopContext {
    */
   read<Value>(run: () => Value, consistency: Consistency | "round", timeoutMs?: number): Promise<Value> {
     this.checkRunning();
-    this.lagConsent.withhold();
     const isStale = consistency === "stale";
     if (isStale && this.recovery.isDone) return Promise.resolve(run());
     const refusal = isStale ? null : this.conditions.refusal();
