@@ -17,7 +17,8 @@ type Store = {
 export type Contender = {
   readonly lock: (name: string, work?: () => Promise<unknown>) => Promise<unknown>;
   readonly semaphore: Contender["lock"];
-  readonly createStore: (name: string) => Store;
+  /** Redis ignores the options. */
+  readonly createStore: (name: string, options?: { readonly shares?: true }) => Store;
 };
 
 export type LoadResult = { readonly calls: number; readonly p50Ms: number; readonly p99Ms: number };
@@ -110,7 +111,7 @@ export async function quorateContender(client: Client, adapterUrl: string): Prom
   return {
     lock: (name, work) => client.withLock(name, () => work?.()),
     semaphore: (name, work) => client.mutex(name).run(() => work?.()),
-    createStore: (name) => new QuorateStore(client, { name }),
+    createStore: (name, options) => new QuorateStore(client, { name, ...options }),
   };
 }
 

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Client, connect, op } from "@quorate/client";
 import { median } from "@quorate/foundation";
@@ -21,7 +21,9 @@ export type Installation = {
   readonly client: Client;
 };
 
-type Measure = (installation: Installation, scale: number) => Promise<Omit<Sample, "title">>;
+export type Measure = (installation: Installation, scale: number) => Promise<Omit<Sample, "title">>;
+
+const ordersPrefix = "orders/";
 
 /** `folder` must not exist. */
 export async function install(
@@ -58,33 +60,61 @@ function importOf(specifier: string): Measure {
   });
 }
 
-/** Exports keys, deletes them, and imports them again. A call is one key. */
-const importKeys: Measure = async ({ folder, program, member, client }, scale) => {
-  const [batches, prefix, file] = [Math.ceil(120 * scale), "orders/", join(folder, "export")];
-  const keys = 100 * batches;
+/** Writes the keys under `ordersPrefix`, and resolves to their number. */
+async function fillOrders(client: Client, scale: number): Promise<number> {
+  const batches = Math.ceil(120 * scale);
   await callMany(batches, 3, (batch) => {
     const puts = Array.from({ length: 100 }, (_, at) =>
-      op.put(`${prefix}${batch}/${at}`, randomBytes(300).toString("base64")),
+      op.put(`${ordersPrefix}${batch}/${at}`, randomBytes(300).toString("base64")),
     );
     return client
       .txn()
       .do(...puts)
       .commit();
   });
-  runNode(program, "export", file, "--endpoints", member.endpoint);
-  await client.delete({ prefix: "" });
+  return 100 * batches;
+}
+
+/** The CPU time of a command and the member together. A call is one key. */
+async function runOnKeys(
+  { program, member, client }: Installation,
+  keys: number,
+  ...args: string[]
+): ReturnType<Measure> {
   const { raftIndex } = await client.maintenance.status();
   const memberUs = startCpuTimer({ machines: [member.child] });
-  const { seconds } = runNode(program, "import", "--file", file, "--endpoints", member.endpoint);
+  const { seconds } = runNode(program, ...args, "--endpoints", member.endpoint);
   const cpuUs = 1e6 * seconds + memberUs();
   const entries = (await client.maintenance.status()).raftIndex - raftIndex;
-  assert.equal(await client.count({ prefix }), keys);
   return {
     size: `${keys.toLocaleString("en")} keys of 400 bytes`,
     cost: cpuUs / keys,
     unit: "µs",
     entries: entries / keys,
   };
+}
+
+/** Runs a command that writes all keys to a file. */
+function save(...words: string[]): Measure {
+  return async (installation, scale) => {
+    const file = join(installation.folder, words.join("-"));
+    const keys = await fillOrders(installation.client, scale);
+    const sample = await runOnKeys(installation, keys, ...words, file);
+    assert(statSync(file).size > 300 * keys);
+    return sample;
+  };
+}
+
+/** Exports keys, deletes them, and imports them again. */
+const importKeys: Measure = async (installation, scale) => {
+  const { folder, program, member, client } = installation;
+  const file = join(folder, "to-import");
+  const keys = await fillOrders(client, scale);
+  runNode(program, "export", file, "--endpoints", member.endpoint);
+  await client.delete({ prefix: "" });
+  const sample = await runOnKeys(installation, keys, "import", "--file", file);
+  assert.equal(await client.count({ prefix: ordersPrefix }), keys);
+  return sample;
 };
 
 /** By the title of their row. */
@@ -99,5 +129,7 @@ export const commandLoads: Readonly<Record<string, Measure>> = {
     "--endpoints",
     member.endpoint,
   ]),
+  "`quorate snapshot save`, per key": save("snapshot", "save"),
+  "`quorate export`, per key": save("export"),
   "`quorate import`, per key": importKeys,
 };

@@ -12,7 +12,7 @@ import type * as ClientPackage from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { defineStock, fillStock, type Stock } from "../machine/stock.ts";
 import { callMany, itemOf, type Load, type Plan, type Trial } from "./load.ts";
-import type { Build, Entry } from "./systems.ts";
+import type { Build, Entry, Features } from "./systems.ts";
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
@@ -36,6 +36,29 @@ const put: Load["prepare"] = async (features, { name, calls, replica }) => ({
       assert.equal(await features.get(`${name}/${index}`), `${index}`.padEnd(300));
     }),
 });
+
+const get: Load["prepare"] = async (features, { name, items, replica }) => {
+  if (replica === 0)
+    await callMany(items, 30, (item) => features.put(`${name}/${item}`, `${item}`.padEnd(300)));
+  return {
+    call: async (index) => Number(await features.get(`${name}/${index % items}`)) === index % items,
+    check: (results) => assert.deepEqual(new Set(results), new Set([true])),
+  };
+};
+
+const drawIds: Load["prepare"] = async (features, { name, calls }) => ({
+  call: () => features.next(name),
+  check: (ids) => assert.equal(new Set(ids).size, calls),
+});
+
+/** Each call takes another name. */
+function runWithMutexes(workMs: number): Load["prepare"] {
+  return async (features, { name, calls }) => ({
+    call: (index) =>
+      features.withMutex(`${name}-${index}`, async () => (workMs > 0 ? sleep(workMs, index) : index)),
+    check: (results) => assert.deepEqual(sorted(results), range(calls)),
+  });
+}
 
 /** Each addition must return another total of its counter, without gaps. */
 const addToCounters: Load["prepare"] = async (features, plan) => ({
@@ -117,10 +140,17 @@ const syncLargeMap: Load["prepare"] = async ({ build }, plan) => {
   };
 };
 
+type Sharing = { readonly shares?: true };
+
+/** The option came with the release that added shards. */
+const lacks = ({ build }: Features, { shares }: Sharing): boolean =>
+  shares === true && build !== null && typeof build.client.shards !== "function";
+
 /** No user comes near the limit, so each call must be allowed. */
-function rateLimit(limit: number, userOf = itemOf): Load["prepare"] {
+function rateLimit(limit: number, userOf = itemOf, sharing: Sharing = {}): Load["prepare"] {
   return async (features, { name, items }) => {
-    const consume = await features.rateLimit(name, { limit, windowMs: 6 * 3_600_000 });
+    if (lacks(features, sharing)) return null;
+    const consume = await features.rateLimit(name, { limit, windowMs: 6 * 3_600_000, ...sharing });
     return {
       call: (index) => consume(`account:${userOf(index, items)}`),
       check: (results) => assert.deepEqual(new Set(results), new Set([true])),
@@ -133,20 +163,26 @@ type Express = RequestListener & {
   get(path: string, handle: (request: unknown, response: ServerResponse) => unknown): Express;
 };
 
-const serveExpress: Load["prepare"] = async ({ createStore }, { name, port }) => {
-  const load = createRequire(import.meta.url);
-  const { rateLimit: middleware } = load("express-rate-limit") as { rateLimit: (options: object) => unknown };
-  const keyGenerator = ({ url }: { url: string }): string => url;
-  const application = (load("express") as () => Express)()
-    .use(middleware({ limit: 120, windowMs: 12 * 3_600_000, store: createStore(name), keyGenerator }))
-    .get("/:user", (_, response) => response.end('{"isActive":true}'));
-  const server = createServer(application).listen(port, "127.0.0.1");
-  await once(server, "listening");
-  return {
-    check: (statuses) => assert.deepEqual(new Set(statuses), new Set([200])),
-    close: () => once(server.close(), "close"),
+function serveExpress(sharing: Sharing): Load["prepare"] {
+  return async (features, { name, port }) => {
+    if (lacks(features, sharing)) return null;
+    const store = features.createStore(name, sharing);
+    const load = createRequire(import.meta.url);
+    const { rateLimit: middleware } = load("express-rate-limit") as {
+      rateLimit: (options: object) => unknown;
+    };
+    const keyGenerator = ({ url }: { url: string }): string => url;
+    const application = (load("express") as () => Express)()
+      .use(middleware({ limit: 120, windowMs: 12 * 3_600_000, store, keyGenerator }))
+      .get("/:user", (_, response) => response.end('{"isActive":true}'));
+    const server = createServer(application).listen(port, "127.0.0.1");
+    await once(server, "listening");
+    return {
+      check: (statuses) => assert.deepEqual(new Set(statuses), new Set([200])),
+      close: () => once(server.close(), "close"),
+    };
   };
-};
+}
 
 /** All processes share the monotonic clock, so the tasks' times show how many ran at once. */
 function runWithPermits(limit: number): Load["prepare"] {
@@ -263,6 +299,10 @@ const commands = { ...machine, items: [6_000, "records"], prepare: proposeComman
 export const loads: readonly Load[] = [
   { title: "put of 300 bytes, concurrent", callers: 30, calls: 7_500, prepare: put },
   { title: "put of 300 bytes", callers: 1, calls: 750, prepare: put },
+  { title: "linearizable get", callers: 1, calls: 1_500, items: [300, "keys"], prepare: get },
+  { title: "mutex, a new name per call", callers: 1, calls: 450, prepare: runWithMutexes(0) },
+  { title: "mutex, a new name and 2 ms of work", callers: 17, calls: 3_000, prepare: runWithMutexes(2) },
+  { title: "counter: next", callers: 10, calls: 30_000, prepare: drawIds },
   { title: "counter: add", callers: 1, calls: 450, prepare: addToCounters },
   {
     title: "counter: add to many",
@@ -295,7 +335,28 @@ export const loads: readonly Load[] = [
     calls: 4_500,
     items: [450, "users"],
     servesHttp: true,
-    prepare: serveExpress,
+    prepare: serveExpress({}),
+  },
+  {
+    title: "rate limit of 150 with `shares`, ten calls per user",
+    callers: 35,
+    calls: 12_000,
+    items: [1_200, "users"],
+    prepare: rateLimit(150, itemOf, { shares: true }),
+  },
+  {
+    title: "rate limit of 150 with `shares`, a new user per call",
+    callers: 35,
+    calls: 4_500,
+    prepare: rateLimit(150, (index) => index, { shares: true }),
+  },
+  {
+    title: "Express request with a limit of 120 and `shares`, ten per user",
+    callers: 8,
+    calls: 4_500,
+    items: [450, "users"],
+    servesHttp: true,
+    prepare: serveExpress({ shares: true }),
   },
   {
     title: "map: set with a TTL of 15 min",

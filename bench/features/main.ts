@@ -16,6 +16,7 @@ import type { Load } from "./load.ts";
 import { loads } from "./loads.ts";
 import { measureLoad, type System } from "./measure.ts";
 import { printReport, type Round, type Sample, type SystemName } from "./report.ts";
+import { serverLoads } from "./server-features.ts";
 import { redisPackages } from "./systems.ts";
 
 const { values } = parseArgs({
@@ -43,9 +44,10 @@ function readPattern(text: string): RegExp {
 
 const only = readPattern(values.only);
 const chosenLoads = loads.filter(({ title }) => only.test(title));
-const chosenCommands = Object.entries(commandLoads).filter(([title]) => only.test(title));
+const installedLoads = { ...commandLoads, ...serverLoads };
+const chosenCommands = Object.entries(installedLoads).filter(([title]) => only.test(title));
 if (chosenLoads.length + chosenCommands.length === 0) {
-  const titles = [...loads.map(({ title }) => title), ...Object.keys(commandLoads)];
+  const titles = [...loads.map(({ title }) => title), ...Object.keys(installedLoads)];
   throw new UsageError(`--only must match one of these rows:\n  ${titles.join("\n  ")}`);
 }
 

@@ -30,6 +30,9 @@ export type Jobs = {
   count(): Promise<number>;
 };
 
+/** Redis ignores `shares`. */
+export type RateOptions = { readonly limit: number; readonly windowMs: number; readonly shares?: true };
+
 export type Features = {
   /** Null on Redis. */
   readonly build: Build | null;
@@ -39,11 +42,11 @@ export type Features = {
   /** Resolves to the new total. */
   add(counter: string, amount: number): Promise<number>;
   map(name: string): Promise<EntryMap>;
+  /** Resolves to a new ID. */
+  next(counter: string): Promise<number>;
   /** The function resolves to whether a user's call is allowed. */
-  rateLimit(
-    name: string,
-    options: { limit: number; windowMs: number },
-  ): Promise<(user: string) => Promise<boolean>>;
+  rateLimit(name: string, options: RateOptions): Promise<(user: string) => Promise<boolean>>;
+  withMutex<Result>(name: string, work: () => Promise<Result>): Promise<Result>;
   withPermit<Result>(name: string, limit: number, work: () => Promise<Result>): Promise<Result>;
   jobs(name: string, onRun: (id: number) => void): Jobs;
 };
@@ -56,6 +59,7 @@ export function quorateFeatures(build: Build, { createStore }: Contender): Featu
     put: (key, value) => client.put(key, value),
     get: async (key) => (await client.get(key))?.text(),
     add: (counter, amount) => client.counter(counter).add(amount),
+    next: (counter) => client.counter(counter).next(),
     async map(name) {
       const map = await client.map<Entry>(name);
       return {
@@ -69,6 +73,7 @@ export function quorateFeatures(build: Build, { createStore }: Contender): Featu
       const limiter = client.rateLimit(name, options);
       return async (user) => (await limiter.consume(user)).isAllowed;
     },
+    withMutex: (name, work) => client.mutex(name).run(work),
     withPermit: (name, limit, work) => client.semaphore(name, { limit }).run(work),
     jobs(handler, onRun) {
       client.schedules.handle<{ id: number }>(handler, ({ argument }) => onRun(argument.id));
@@ -84,13 +89,10 @@ export function quorateFeatures(build: Build, { createStore }: Contender): Featu
 /** What {@link redisFeatures} loads, beyond the libraries of the lock benchmarks. */
 export const redisPackages = ["redis-semaphore@5", "bullmq@6"];
 
+type RedisPermit = { acquire(): Promise<void>; release(): Promise<void> };
 type RedisSemaphore = {
-  Semaphore: new (
-    redis: Redis,
-    name: string,
-    limit: number,
-    options: object,
-  ) => { acquire(): Promise<void>; release(): Promise<void> };
+  Mutex: new (redis: Redis, name: string, options: object) => RedisPermit;
+  Semaphore: new (redis: Redis, name: string, limit: number, options: object) => RedisPermit;
 };
 type BullMq = {
   Queue: new (
@@ -135,29 +137,33 @@ function redisMap(redis: Redis, name: string): EntryMap {
   };
 }
 
+async function holding<Result>(permit: RedisPermit, work: () => Promise<Result>): Promise<Result> {
+  await permit.acquire();
+  return work().finally(() => permit.release());
+}
+
 /** `load` loads the packages from their temporary folder. */
 export function redisFeatures(
   load: (name: string) => unknown,
   { redis, createStore }: Contender & { readonly redis: Redis },
 ): Features {
+  const { Mutex, Semaphore } = load("redis-semaphore") as RedisSemaphore;
   return {
     build: null,
     createStore,
     put: (key, value) => redis.call("SET", key, value),
     get: async (key) => ((await redis.call("GET", key)) as string | null) ?? undefined,
     add: (counter, amount) => redis.call("INCRBY", counter, `${amount}`) as Promise<number>,
+    next: (counter) => redis.call("INCR", counter) as Promise<number>,
     map: async (name) => redisMap(redis, name),
     async rateLimit(name, options) {
       const store = createStore(name);
       await store.init(options);
       return async (user) => (await store.increment(user)).totalHits <= options.limit;
     },
-    async withPermit(name, limit, work) {
-      const { Semaphore } = load("redis-semaphore") as RedisSemaphore;
-      const permit = new Semaphore(redis, name, limit, { acquireTimeout: 120_000 });
-      await permit.acquire();
-      return work().finally(() => permit.release());
-    },
+    withMutex: (name, work) => holding(new Mutex(redis, name, { acquireTimeout: 120_000 }), work),
+    withPermit: (name, limit, work) =>
+      holding(new Semaphore(redis, name, limit, { acquireTimeout: 120_000 }), work),
     jobs(name, onRun) {
       const { Queue, Worker } = load("bullmq") as BullMq;
       const connection = redis.duplicate({ maxRetriesPerRequest: null });

@@ -42,7 +42,11 @@ export function runNode(...args: readonly string[]): { readonly seconds: number;
 export type SingleMember = AsyncDisposable & { readonly child: Subprocess; readonly endpoint: string };
 
 /** Resolves when a new cluster of one member serves clients. */
-export async function serve(program: string, dataDir: string): Promise<SingleMember> {
+export async function serve(
+  program: string,
+  dataDir: string,
+  more: Readonly<Record<string, string>> = {},
+): Promise<SingleMember> {
   const [clientPort, peerPort] = await freePorts(2);
   const client = `http://127.0.0.1:${clientPort}`;
   const peer = `http://127.0.0.1:${peerPort}`;
@@ -51,6 +55,7 @@ export async function serve(program: string, dataDir: string): Promise<SingleMem
     "data-dir": dataDir,
     ...{ "listen-client-urls": client, "advertise-client-urls": client },
     ...{ "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": `a=${peer}` },
+    ...more,
   };
   const args = ["serve", ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
   const child = new Subprocess([process.execPath, program, ...args]);
