@@ -10,7 +10,6 @@ import { CoveringTests } from "./covering-tests.ts";
 import { exploreMutant } from "./explore-mutant.ts";
 import { tryGenerated } from "./generated.ts";
 import { loadMutants, type Mutant, mutantFlag } from "./mutant.ts";
-import recorded from "./score.json" with { type: "json" };
 import { shrinkMutant } from "./shrink-mutant.ts";
 
 type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrinkRuns" | "seed", number> &
@@ -23,10 +22,11 @@ type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrink
     generate?: number;
   };
 
+/** A run must kill this many mutants, and a selection this share. Added mutants do not raise the number. */
+const floor = { killed: 191, of: 273 };
+
 const command = new Command("npm run mutants --")
-  .description(
-    `Runs the default campaign on each mutant, and fails below the recorded score, ${recorded.killed} of ${recorded.of}.`,
-  )
+  .description(`Runs the default campaign on each mutant, and fails if it kills fewer than ${floor.killed}.`)
   .option("--only <ids>", "only these mutants, separated by commas")
   .option("--dir <dir>", "the mutants' directory (default: tests/mutation/mutants)")
   .option("--seconds <s>", "CPU time for each mutant, start-up included", positive, 100)
@@ -105,11 +105,10 @@ async function score(): Promise<void> {
   const percent = Math.floor((100 * killed.length) / Math.max(1, mutants.length));
   print(`killed ${killed.length} of ${mutants.length} (${percent} %)`);
   for (const mutant of mutants) if (!killed.includes(mutant)) print(`survived: ${mutant.id} ${mutant.title}`);
-  // The recorded score is the simulator's, which also checks time and progress.
+  // The floor is the simulator's, which also checks time and progress.
   if (options.explore) return;
-  // A selection of the mutants must reach the recorded share. Added mutants do not raise the number.
-  const killedMin = Math.min(recorded.killed, Math.ceil((recorded.killed * mutants.length) / recorded.of));
-  print(`the recorded score is ${recorded.killed} of ${recorded.of}, so this run must kill ${killedMin}`);
+  const killedMin = Math.min(floor.killed, Math.ceil((floor.killed * mutants.length) / floor.of));
+  print(`this run must kill ${killedMin}`);
   if (killed.length < killedMin) process.exitCode = 1;
 }
 
