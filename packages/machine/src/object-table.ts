@@ -77,6 +77,15 @@ export class ObjectTable<Entry> {
     this.size++;
   }
 
+  /** Forgets all objects. Until V8's next full collection, a large table that is merely unreachable would keep its young entries alive. */
+  clear(): void {
+    for (const chunk of this.chunks) chunk.length = 0;
+    this.chunks.length = 1;
+    this.last = this.chunks[0] as unknown[];
+    this.numbers?.clear();
+    this.size = 0;
+  }
+
   private at(position: number): unknown {
     return (this.chunks[position >> chunkBits] as unknown[])[position & chunkMask];
   }

@@ -127,6 +127,7 @@ export class Journal {
 
   close(): void {
     openJournals--;
+    this.handles.clear();
   }
 
   checkOpen(): void {
@@ -150,7 +151,8 @@ const arrayShell = Object.setPrototypeOf([], inspectable) as object;
 /** The handler that the proxies without a view share. Their targets are the objects themselves. */
 function scanHandlerOf(journal: Journal): ProxyHandler<object> {
   const { overlays } = journal.draft;
-  const viewOf = (target: object): View => journal.viewOf(target) as View;
+  // A closed journal has forgotten its objects, and any view of it rejects their use.
+  const viewOf = (target: object): View => journal.viewOf(target) ?? new View(journal, target, null);
   return {
     get(target, key) {
       journal.checkOpen();

@@ -507,6 +507,8 @@ test("large query: each object has one view, also around a nested query, and non
   runQuery(state, (later: State) => {
     assert.equal(later.records.toReversed()[0]?.id, 4999);
     assert.throws(() => kept[4999]?.id, /used after/);
+    assert.throws(() => Object.keys(kept[4998] as object), /used after/);
+    assert.throws(() => Object.assign(kept[4997] as object, { id: 0 }), /used after/);
   });
   const keep = (later: State): void => void later.records.push(kept[0] as State["records"][number]);
   assert.throws(() => runCommand(state, keep, () => undefined), /used after/);
