@@ -33,9 +33,12 @@ const clientsOnly: Plugin = {
     setup.onResolve({ filter: new RegExp(`^${grpcPackage}$`) }, () => ({
       path: createRequire(import.meta.url).resolve(grpcPackage),
     }));
-    setup.onLoad({ filter: /cli[\\/]src[\\/]\w+[\\/]run-(?:serve|cluster|sim|lab|soak)\.ts$/ }, () => ({
-      contents: 'throw new Error("this script has only the client commands");',
-    }));
+    setup.onLoad(
+      { filter: /(?:cli|commands)[\\/]src[\\/]\w+[\\/]run-(?:serve|cluster|sim|lab|soak)\.ts$/ },
+      () => ({
+        contents: 'throw new Error("this script has only the client commands");',
+      }),
+    );
   },
 };
 

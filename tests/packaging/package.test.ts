@@ -356,6 +356,15 @@ function describeWithHosts(): void {
     assert.equal(stdout, "quorate:///web\n");
   });
 
+  test("the script of the client commands, which each of them reads, has no simulator", () => {
+    const script = readFileSync(join(folder, "node_modules/quorate/dist/command.cjs"), "utf8");
+    const modules = new Set(
+      script.replaceAll("\\\n", "").match(/(?:packages|verification)\/[\w-]+(?=\/src\/)/g),
+    );
+    assert.ok(modules.has("packages/cli"));
+    assert.ok(!modules.has("verification/stack-sim"));
+  });
+
   test("outside Jest, only gRPC and OpenTelemetry run from library files, and the bill of materials lists every copy", () => {
     const read = (path: string): string => readFileSync(join(folder, "node_modules/quorate", path), "utf8");
     const code = packed
