@@ -37,9 +37,15 @@ export class SortedMap<Value> {
     const entry = { key, value };
     this.byKey.set(key, entry);
     this.moves++;
+    // A map is loaded in this order.
+    const last = this.chunks.at(-1);
+    if (last === undefined || isBefore((last.at(-1) as Entry<Value>).key, key)) {
+      if (last === undefined || last.length === chunkKeysMax) this.chunks.push([entry]);
+      else last.push(entry);
+      return;
+    }
     const [index, at] = this.after(key);
-    const chunk = this.chunks[index];
-    if (chunk === undefined) return void this.chunks.push([entry]);
+    const chunk = this.chunks[index] as Entry<Value>[];
     chunk.splice(at, 0, entry);
     if (chunk.length > chunkKeysMax) this.chunks.splice(index + 1, 0, chunk.splice(chunkKeysMax / 2));
   }
