@@ -55,10 +55,18 @@ export type ExportLine =
 
 /** Formats a line, including its newline. */
 export function formatLine(line: ExportLine): string {
-  return `${JSON.stringify(toPlain(line))}\n`;
+  return line.kind === "record" ? formatRecord(line.record) : `${JSON.stringify(toPlain(line))}\n`;
 }
 
-function toPlain(line: ExportLine): object {
+/** None of the fields needs escaping, for which `JSON.stringify` would scan each value. */
+function formatRecord(record: ExportRecord): string {
+  const { key, value, createRevision, modRevision, version, lease, isEncrypted = false } = record;
+  const contents = `"key":"${toBase64(key)}","${isEncrypted ? "sealed" : "value"}":"${toBase64(value)}"`;
+  const leased = lease === 0n ? "" : `,"lease":"${lease.toString(16)}"`;
+  return `{${contents},"createRevision":${createRevision},"modRevision":${modRevision},"version":${version}${leased}}\n`;
+}
+
+function toPlain(line: Exclude<ExportLine, { kind: "record" }>): object {
   switch (line.kind) {
     case "header": {
       const { revision, clusterId, prefix, keys, hasEncrypted = false } = line.header;
@@ -67,12 +75,6 @@ function toPlain(line: ExportLine): object {
     }
     case "lease":
       return { lease: line.id.toString(16), ttl: line.ttlSeconds };
-    case "record": {
-      const { key, value, createRevision, modRevision, version, lease, isEncrypted = false } = line.record;
-      const shown = isEncrypted ? { sealed: toBase64(value) } : { value: toBase64(value) };
-      const plain = { key: toBase64(key), ...shown, createRevision, modRevision, version };
-      return lease === 0n ? plain : { ...plain, lease: lease.toString(16) };
-    }
     case "end":
       return { end: true, keys: line.keys, sha256: line.sha256 };
   }

@@ -32,8 +32,9 @@ export class MachineFinder {
   private readonly seen = new Map<string, Seen>();
 
   note(record: ExportRecord): void {
-    const [prefix, rest] = splitMachineKey(record.key) ?? [];
-    if (prefix === undefined || rest === undefined) return;
+    const parts = splitMachineKey(record.key);
+    if (parts === null) return;
+    const [prefix, rest] = parts;
     const seen = this.seen.getOrInsertComputed(prefix, () => ({}));
     if (rest === machineKeys.head || rest === machineKeys.tip) seen[rest] = record;
     if (/^checkpoint\/\d{10}-/.test(rest)) seen.hasChunk = true;
@@ -53,9 +54,19 @@ export class MachineFinder {
 
 /** The prefix of the machine to which a key would belong, and the rest; null if it is no machine's. */
 export function splitMachineKey(key: Uint8Array): readonly [prefix: string, rest: string] | null {
-  const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
-  const match = bytes.includes(folder) ? machineKey.exec(bytes.toString("latin1")) : null;
+  if (!hasFolder(key)) return null;
+  const match = machineKey.exec(Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1"));
   return match && [match[1] ?? "", match[2] ?? ""];
+}
+
+/** Runs for every key, and a call of `Buffer`'s own search costs more than this loop. */
+function hasFolder(key: Uint8Array): boolean {
+  for (let start = 0; start + folder.length <= key.length; start++) {
+    let at = 0;
+    while (at < folder.length && key[start + at] === folder[at]) at++;
+    if (at === folder.length) return true;
+  }
+  return false;
 }
 
 /** Why a machine with `needsRevisions` cannot be imported, and the remedy. */
