@@ -24,7 +24,7 @@ type Cli = (...args: readonly string[]) => Promise<string>;
 const folder = join(import.meta.dirname, "releases");
 const releases = globSync("*/data.tgz", { cwd: folder }).map((file) => dirname(file));
 const options = { timeout: 60_000 };
-assert.ok(releases.length >= 7);
+assert.ok(releases.length >= 8);
 
 async function succeed(...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand(args);

@@ -1,5 +1,5 @@
 /**
- * The flags of 0.7.0 are still accepted, and the data of every release's clusters are still readable.
+ * The recorded flags are still accepted, and the data of every release's clusters are still readable.
  */
 
 import assert from "node:assert/strict";
@@ -22,7 +22,7 @@ import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { releases, unpack } from "./released.ts";
 
-test("every flag of every command of 0.7.0 is still accepted", () => {
+test("every flag of every command of 0.7.0 and 0.8.0 is still accepted", () => {
   const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
     // `--flag` is a placeholder in the help.
@@ -32,8 +32,9 @@ test("every flag of every command of 0.7.0 is still accepted", () => {
     for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
     return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
   };
-  const table = unpack(join(import.meta.dirname, "releases/a444b5a4"), "flags.tsv").toString();
-  const rows = table
+  const rows = ["a444b5a4", "0.8.0"]
+    .map((name) => unpack(join(import.meta.dirname, "releases", name), "flags.tsv").toString())
+    .join("")
     .trim()
     .split("\n")
     .map((line) => line.split("\t"));
