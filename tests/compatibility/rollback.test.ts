@@ -1,6 +1,7 @@
 /** A replica with a disk returns to 0.7.0 after this checkout has skipped to the clock, as when all replicas have restarted. */
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { cpSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -29,6 +30,17 @@ test("a replica that was closed after a skip rolls back to 0.7.0 with every writ
   const { old, dataDir } = await upgrade(context);
   assert.equal(await countTwice(current, dataDir), 4);
   assert.equal(await countTwice(old, dataDir), 6);
+});
+
+test("a release that crashes as soon as it has joined rolls back to 0.7.0", async (context) => {
+  const { old, dataDir } = await upgrade(context);
+  const program = `const { join } = await import(process.argv[1]);
+    await join({ dataDir: process.argv[2] });
+    process.kill(process.pid, "SIGKILL");`;
+  const args = ["--input-type=module", "--eval", program, import.meta.resolve("@quorate/quorate"), dataDir];
+  const { signal, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+  assert.equal(signal, "SIGKILL", stderr);
+  assert.equal(await countTwice(old, dataDir), 4);
 });
 
 test("0.7.0 stops at a skip that it must replay, and loses no write", async (context) => {

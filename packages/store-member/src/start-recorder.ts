@@ -41,6 +41,8 @@ export type StartRecorderDeps = {
 const retryMs = 100;
 /** How long a leader waits for a connected member to report that it has kept running. */
 const pollTimeoutMs = 1000;
+/** On a full volume, a commit waits for the deletion that only a started member can take. */
+const commitWaitMs = 1000;
 /** The peer protocol that has that request, and the skip that keeps all history. */
 const pollProtocol = 8;
 
@@ -183,7 +185,16 @@ export class StartRecorder {
       const outcome = await member.proposeUnfenced(encode(skipTo(revision, isKnown ? "all" : true)), term);
       if (!outcome.ok && outcome.code === "corrupt") return;
     }
+    await this.commitSkip();
     this.mayBeCopy = false;
+  }
+
+  /** Release 0.7.0 cannot replay a skip that keeps all history, and an application that crashes at its start is rolled back. */
+  private async commitSkip(): Promise<void> {
+    const { member, clock } = this.deps;
+    const committed = new AbortController();
+    void member.commitState().then(() => committed.abort());
+    await pause(clock, commitWaitMs, committed.signal);
   }
 
   /**
