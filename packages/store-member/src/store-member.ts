@@ -771,6 +771,9 @@ export class StoreMember {
     this.compactor.note(event);
     if (event.kind === "start-recorded" || event.kind === "restored")
       this.deps.clock.defer(() => this.noteLeadership());
+    // A follower checks the permissions of its serializable reads by itself.
+    if ((event.kind === "auth-changed" || event.kind === "auth-token-ended") && this.member.isLeader)
+      this.deps.clock.defer(() => this.member.endLag());
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "restored") this.archiveGate?.noteRestored();
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);

@@ -125,6 +125,16 @@ test("a follower that renews leases, as its locks do, still lags", async () => {
   assert.ok(behind >= 8, `it was behind after ${behind} of 10 writes`);
 });
 
+test("a change of permissions reaches a lagging follower at once", async () => {
+  const { all, cluster, lead, spare, put } = await lagging();
+  for (let count = 0; count < 5; count++) {
+    await put();
+    await all.run(all.on(lead).execute({ kind: "auth-role-add", name: `role-${count}` }));
+    await cluster.advance(4);
+    assert.equal(spare.running.appliedIndex, lead.running.appliedIndex);
+  }
+});
+
 for (const fault of ["paused", "slow"])
   test(`a ${fault} follower of the quorum delays one write, by less than a heartbeat`, async () => {
     const { cluster, needed, put, timed } = await lagging();
