@@ -125,6 +125,15 @@ test("a log gives up its large segments when another program has filled the volu
   assert.equal((await place.open())?.storage.lastIndex(), 2);
 });
 
+test("a log that moves to its spare on a full volume leaves room for the snapshot that frees its first segment", async () => {
+  const { log, append, fill, compact } = await openLog(2 * mebibyte);
+  await fill();
+  while (log.removableBytes(log.storage.lastIndex()) === 0) await append(100);
+  await compact();
+  assert.equal(log.removableBytes(log.storage.lastIndex()), 0);
+  assert.ok(log.measure().roomBytes > 0);
+});
+
 test("a log that is opened on a full volume keeps its spare, whatever that holds", async () => {
   const { log, fill, disk, place } = await openLog(2 * mebibyte);
   await fill();

@@ -184,10 +184,7 @@ export class SegmentSet {
   /** Cuts a spare that is far larger than the volume now allows. Never rejects. */
   async shrinkSpare(): Promise<void> {
     const { regularBytes } = this.sizes;
-    if (this.rolling !== null || this.spareBytes <= 2 * regularBytes) return;
-    this.spareBytes = 0;
-    this.spare = this.makeSpare(regularBytes, true);
-    await this.spare;
+    if (this.rolling === null && this.spareBytes > 2 * regularBytes) await this.resizeSpare(regularBytes);
   }
 
   /** Begins a new segment in which a batch of `bytes` has room; durable when it resolves. On a full volume, it waits for room. */
@@ -198,6 +195,12 @@ export class SegmentSet {
 
   private get isVolumeSmall(): boolean {
     return this.sizes.availableBytes * segmentShare < this.options.segmentBytes;
+  }
+
+  private async resizeSpare(sizeBytes: number): Promise<void> {
+    this.spareBytes = 0;
+    this.spare = this.makeSpare(sizeBytes, true);
+    await this.spare;
   }
 
   /** The size of the next segment; 0 if the volume has no room for one. */
@@ -211,6 +214,9 @@ export class SegmentSet {
     const { volume } = this.options;
     await this.spare;
     if (volume === undefined || volume.availableBytes() === Infinity) return;
+    // A commit or another program may have taken the step that the spare has left. Without it, no segment could ever be removed.
+    const cutBytes = this.spareBytes - stepBytes;
+    if (volume.availableBytes() < stepBytes / 2 && cutBytes >= neededBytes) await this.resizeSpare(cutBytes);
     while (this.spareBytes < neededBytes) {
       const { spareBytes } = this;
       const wantedBytes = volume.isAtHiddenLimit ? this.sizes.floorBytes : Infinity;
