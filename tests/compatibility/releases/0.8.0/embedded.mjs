@@ -8,7 +8,6 @@ import { cpSync, createReadStream, createWriteStream, readFileSync, rmSync, writ
 import { request } from "node:http";
 import { DatabaseSync } from "node:sqlite";
 import { pipeline } from "node:stream/promises";
-import { mock } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
@@ -231,12 +230,30 @@ if (mode === "write") {
 }
 
 const facts = JSON.parse(readFileSync(`${dir}/facts.json`, "utf8"));
+// IDs and windows expire, so every process and thread of the check begins two minutes after the recording.
+if (process.env.CLOCK_SHIFT_MS === undefined) {
+  writeFileSync(`${dir}/clock.cjs`, `const now = Date.now, shifted = () => now() + Number(process.env.CLOCK_SHIFT_MS);
+    Date.now = shifted;
+    globalThis.Date = new Proxy(Date, { construct: (real, args, target) => Reflect.construct(real, args.length > 0 ? args : [shifted()], target) });
+    // The member's thread inherits no --require.
+    const threads = require("node:worker_threads"), { Worker } = threads;
+    threads.Worker = class extends Worker {
+      constructor(file, options) { super(file, { ...options, execArgv: [...(options?.execArgv ?? []), "--require", __filename] }); }
+    };
+    require("node:module").syncBuiltinESMExports();`);
+  const env = { ...process.env, CLOCK_SHIFT_MS: Date.parse(facts.lastSuccess) + 120_000 - Date.now(), NODE_OPTIONS: `--require ${JSON.stringify(`${dir}/clock.cjs`)}` };
+  const check = spawn(process.execPath, process.argv.slice(1), { env, stdio: "inherit" });
+  process.on("SIGTERM", () => check.kill());
+  process.exit((await once(check, "exit"))[0] ?? 1);
+}
 await archive("verify");
 await archive("restore", "--to", String(facts.archivedRevision), "--prefix", "deleted/", "--export", `${dir}/deleted.jsonl`);
 assert.ok(readFileSync(`${dir}/deleted.jsonl`, "utf8").includes(btoa("still in the archive")));
 
 const replicas = await joinAll(library);
 const [first, second] = replicas;
+// A restart of all replicas raises the revision to the members' clock.
+assert.ok((await first.range({ prefix: "history" })).revision < 1000 * (Date.parse(facts.lastSuccess) + 600_000));
 assert.deepEqual((await first.map("flags")).get("beta"), { city: "Zürich", on: true });
 assert.equal((await first.get("history", { revision: facts.earlyRevision })).text(), "before the skips");
 assert.equal((await first.get("history", { revision: facts.idleRevision })).text(), "later");
@@ -322,10 +339,8 @@ server.kill();
 await once(server, "exit");
 
 for (const [at, token] of (await tokens).entries()) assert.ok(token > facts.tokens[at]);
-// In the recorded window, the three dead replicas keep their shares of 12 credits.
-mock.timers.enable({ apis: ["Date"], now: Date.parse(facts.lastSuccess) });
+// The three dead replicas keep their shares of 12 credits.
 assert.equal((await first.rateLimit("api", { ...limit, shares: false }).peek("unused")).remaining, 114);
-mock.timers.reset();
 
 await first.maintenance.waitForArchive((await first.put("later", "the archive continues")).revision);
 await closeAll(replicas);
