@@ -223,7 +223,8 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
 
     test("shows no verdict in the title of a background tab, which does not poll", async () => {
       await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
-      await browser.sees(/^m1 · Quorate$/, "title");
+      // On a busy machine, the verdict is a warning.
+      await browser.sees(/^(?:! )?m1 · Quorate$/, "title");
       await browser.evaluate('void Object.defineProperty(document, "hidden", { value: true })');
       await browser.sees(/^\? m1 · Quorate$/, "title");
       await browser.open("about:blank");
