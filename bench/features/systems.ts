@@ -147,7 +147,8 @@ export function redisFeatures(
   load: (name: string) => unknown,
   { redis, createStore }: Contender & { readonly redis: Redis },
 ): Features {
-  const { Mutex, Semaphore } = load("redis-semaphore") as RedisSemaphore;
+  // The benchmarks of locks do not install this package.
+  const permits = (): RedisSemaphore => load("redis-semaphore") as RedisSemaphore;
   return {
     build: null,
     createStore,
@@ -161,9 +162,9 @@ export function redisFeatures(
       await store.init(options);
       return async (user) => (await store.increment(user)).totalHits <= options.limit;
     },
-    withMutex: (name, work) => holding(new Mutex(redis, name, { acquireTimeout: 120_000 }), work),
+    withMutex: (name, work) => holding(new (permits().Mutex)(redis, name, { acquireTimeout: 120_000 }), work),
     withPermit: (name, limit, work) =>
-      holding(new Semaphore(redis, name, limit, { acquireTimeout: 120_000 }), work),
+      holding(new (permits().Semaphore)(redis, name, limit, { acquireTimeout: 120_000 }), work),
     jobs(name, onRun) {
       const { Queue, Worker } = load("bullmq") as BullMq;
       const connection = redis.duplicate({ maxRetriesPerRequest: null });
