@@ -60,8 +60,11 @@ export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<
     const { round } = deployment;
     const bad = deployment.launch();
     await round.sleep(round.random.below(round.random.pick([50, 500, 2000])));
-    if (round.random.chance(500_000)) await deployment.stop([bad]);
-    else deployment.kill(bad);
+    if (round.random.chance(500_000)) return deployment.stop([bad]);
+    deployment.kill(bad);
+    // In a cluster that lacks a voter, the pod may have become one. A dead voter stays until a standby can take its vote.
+    const members = deployment.pods.flatMap(({ status }) => status?.members ?? []);
+    if (members.some(({ name, role }) => name === bad.name && role === "voter")) await deployment.start(1);
   },
   async "kill after the grace period"(deployment) {
     const { random } = deployment.round;
