@@ -120,7 +120,11 @@ test(
     }
     await run();
     for (const name of all) site.restore(name, name === "n2" ? "new" : "old");
-    await run();
+    // The two old copies alone are a majority, so the newest must take part in the first election.
+    await site.start(["n1", "n2"]);
+    await site.start(["n3"]);
+    await checkTokens();
+    await site.stop();
 
     // The newest copy comes too late, when the others have written another history.
     for (const name of all) site.restore(name, name === "n3" ? "new" : "old");
