@@ -16,10 +16,15 @@ const launchers = "packages/cli/bin";
 const buildMsMax = 600_000;
 
 /** The commits of the releases that tests run. */
-export const commits = { "0.7.0": "a444b5a4", "0.6.0": "202f1600", "0.3.0": "557648e" } as const;
+export const commits = {
+  "0.8.0": "b15e442c",
+  "0.7.0": "a444b5a4",
+  "0.6.0": "202f1600",
+  "0.3.0": "557648e",
+} as const;
 
 /** The last release, which is the only one that can share a cluster with this checkout. */
-export const release: string = commits["0.7.0"];
+export const release: string = commits["0.8.0"];
 
 /** The part of a release's own build that makes JavaScript. The rest needs its development tools. */
 const bundling = `
@@ -62,9 +67,9 @@ export function releasedProgram(commit: string = release): string {
   return join(builtRelease(commit), launchers, "quorate.js");
 }
 
-/** The root export of the last release. */
-export async function releasedLibrary(): Promise<typeof current> {
-  return (await import(join(builtRelease(), "dist/index.js"))) as typeof current;
+/** The root export of a release. */
+export async function releasedLibrary(commit: string = release): Promise<typeof current> {
+  return (await import(join(builtRelease(commit), "dist/index.js"))) as typeof current;
 }
 
 function readHistory(commit: string, args: readonly string[]): Buffer {
