@@ -132,9 +132,6 @@ export type RequestServerLimits = { readonly servedMax: number; readonly respons
 
 const utf8Encoder = new TextEncoder();
 
-/** Peers of an earlier protocol version wait for every response. */
-const inferringVersion = 8;
-
 /** Serves the requests of one peer: runs the member's handler, within bounds, and turns whatever happens into a response. */
 export class RequestServer {
   private readonly peer: NodeId;
@@ -146,13 +143,9 @@ export class RequestServer {
     this.limits = limits;
   }
 
-  /**
-   * Calls `respond` once, unless the handler omits the response; immediately if too many requests are in progress. `version` is the
-   * protocol version of the request's connection.
-   */
+  /** Calls `respond` once, unless the handler omits the response; immediately if too many requests are in progress. */
   serve(
     request: RequestPayload,
-    version: number,
     handlers: TransportHandlers,
     respond: (response: ResponsePayload) => void,
   ): void {
@@ -169,7 +162,7 @@ export class RequestServer {
       if (response !== null) respond(response);
     };
     let isOmitted = false;
-    const omit = version < inferringVersion ? undefined : (): void => void (isOmitted = true);
+    const omit = (): void => void (isOmitted = true);
     handlers.onRequest(this.peer, request.kind, request.bytes, request.timeoutMs, omit).then(
       (bytes) => end(isOmitted ? null : this.answer(id, bytes)),
       (error: unknown) => end(explain(id, error)),

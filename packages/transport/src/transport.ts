@@ -119,7 +119,7 @@ export type Transport = {
   send(messages: readonly Message[]): void;
   /**
    * Sends a peer a note about the messages sent after this call. The note arrives before any later message of this
-   * type, or not at all. Peers whose version does not support notes receive none.
+   * type, or not at all.
    */
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void;
   /** Sets the other members. Links to members that are not listed are closed; an entry for this member is ignored. */

@@ -147,7 +147,7 @@ describe("admission", () => {
   const policy: AdmissionPolicy = {
     clusterId,
     self: 1,
-    versions: { min: 6, max: 7 },
+    versions: { min: 6, max: 8 },
     isolated: false,
     isFormer: (id) => id === 7n,
     isRemoved: (id) => id === 66,
@@ -156,7 +156,7 @@ describe("admission", () => {
   };
 
   it("admits a member of the cluster, known or not", () => {
-    assert.deepEqual(admit(helloOf(), policy), { admitted: true, version: 7 });
+    assert.deepEqual(admit(helloOf(), policy), { admitted: true, version: 8 });
     assert.deepEqual(admit(helloOf({ versions: { min: 1, max: 6 } }), policy), {
       admitted: true,
       version: 6,

@@ -110,15 +110,15 @@ describe("inquiries (requests without a member ID)", () => {
     assert.deepEqual([answer.ok, answer.ok ? null : answer.cause], [false, "noCommonVersion"]);
   });
 
-  it("to a member before 0.7.0 fail with the way to upgrade it", async () => {
-    const detail = "versions 7-7 and 1-6";
+  it("to a member before 0.8.0 fail with the way to upgrade it", async () => {
+    const detail = "versions 8-8 and 6-7";
     const refusal = encodeHandshake({ kind: "refusal", cause: RefusalCause.noCommonVersion, detail });
     const server = createServer((socket) => socket.once("data", () => socket.end(refusal)));
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const answer = await ask(`127.0.0.1:${(server.address() as AddressInfo).port}`).finally(() =>
       server.close(),
     );
-    assert.match(answer.ok ? "" : answer.text, /^versions 7-7 and 1-6\. .*upgrade it to 0\.7\.0 first/);
+    assert.match(answer.ok ? "" : answer.text, /^versions 8-8 and 6-7\. .*upgrade it to 0\.8\.0 first/);
   });
 
   test("are rate-limited", { limits: { inquiriesPerSecondMax: 2 } }, async (one) => {

@@ -124,13 +124,13 @@ describe("TCP admission", () => {
   });
 
   const upgradePath =
-    /upgrade it to 0\.7\.0 first, one member at a time, or stop all members and upgrade them together if they have disks\.$/;
+    /upgrade it to 0\.8\.0 first, one member and one release at a time, or stop all members and upgrade them together if they have disks\.$/;
 
   test(
-    "a dialer before 0.7.0 is rejected, and both sides learn how to upgrade it",
+    "a dialer before 0.8.0 is rejected, and both sides learn how to upgrade it",
     {},
     async (network, one) => {
-      const old = await network.add(2, { versions: { min: 1, max: 6 } });
+      const old = await network.add(2, { versions: { min: 6, max: 7 } });
       old.transport.setPeers(new Map([[1, [one.address]]]));
       await until(() => old.of("refused-by-peer").length > 0);
       assert.equal(one.of("peer-refused")[0]?.cause, "noCommonVersion");
@@ -140,35 +140,34 @@ describe("TCP admission", () => {
     },
   );
 
-  test("a dialer learns how to upgrade an acceptor before 0.7.0", {}, async (network, one) => {
-    const old = await network.add(2, { versions: { min: 1, max: 6 } });
+  test("a dialer learns how to upgrade an acceptor before 0.8.0", {}, async (network, one) => {
+    const old = await network.add(2, { versions: { min: 6, max: 7 } });
     one.transport.setPeers(new Map([[2, [old.address]]]));
     await until(() => one.of("refused-by-peer").length > 0);
     assert.equal(one.of("refused-by-peer")[0]?.cause, "noCommonVersion");
     assert.match(one.of("refused-by-peer")[0]?.remedy ?? "", upgradePath);
   });
 
-  test("a peer of 0.7.0 gets version 7, and one of this release 8", {}, async (network, one) => {
-    const peers = [await network.add(2, { versions: { min: 6, max: 7 } }), await network.add(3)];
+  test("a peer of 0.8.0 gets version 8, as does one of this release", {}, async (network, one) => {
+    const peers = [await network.add(2, { versions: { min: 7, max: 8 } }), await network.add(3)];
     one.transport.setPeers(new Map(peers.map(({ address }, at) => [at + 2, [address]])));
     await until(() => [2, 3].every((id) => one.transport.stats(id)?.connected === true));
     assert.deepEqual(
       [2, 3].map((id) => one.transport.stats(id)?.protocolVersion),
-      [7, 8],
+      [8, 8],
     );
   });
 
-  test("a response is omitted only for a peer after 0.7.0, and an error never", {}, async (network, one) => {
-    const [old, current] = [await network.add(2, { versions: { min: 6, max: 7 } }), await network.add(3)];
-    for (const { transport } of [old, current]) transport.setPeers(new Map([[1, [one.address]]]));
-    await until(() => [old, current].every(({ transport }) => transport.stats(1)?.connected === true));
+  test("a handler can omit a response, but not an error", {}, async (network, one) => {
+    const current = await network.add(2);
+    current.transport.setPeers(new Map([[1, [one.address]]]));
+    await until(() => current.transport.stats(1)?.connected === true);
     one.handler = async (_peer, kind, bytes, _timeoutMs, omitResponse) => {
       omitResponse?.();
       if (kind === 2) throw new TransportError("refused", "no", false);
       return bytes;
     };
     const [sent, own] = [Uint8Array.of(1), Uint8Array.of(2)];
-    assert.deepEqual([...(await old.transport.request(1, 1, sent))], [1]);
     const { promise: inferred, resolve } = Promise.withResolvers<Uint8Array>();
     const response = current.transport.request(1, 1, sent, { inferred });
     // The error follows where the response would be.

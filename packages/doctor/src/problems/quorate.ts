@@ -127,7 +127,7 @@ export const quorateProblems: Problems = {
     cause: "their releases are too far apart",
     remedy: () => [
       "quorate version   # on both machines",
-      "upgrade all members to 0.7.0 first, or stop all members and upgrade them together",
+      "upgrade all members to 0.8.0 first, one release at a time, or stop all members and upgrade them together",
     ],
   },
   "bad-settings": {

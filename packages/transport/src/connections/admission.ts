@@ -59,7 +59,7 @@ const remedies: Readonly<Record<RefusalCauseName, string>> = {
   removed:
     "A removed member cannot come back under its old ID. Stop it, wipe its data directory and add it as a new member.",
   noCommonVersion:
-    "If the older member runs a release before 0.7.0, upgrade it to 0.7.0 first, one member at a time, or stop all members and upgrade them together if they have disks.",
+    "If the older member runs a release before 0.8.0, upgrade it to 0.8.0 first, one member and one release at a time, or stop all members and upgrade them together if they have disks.",
   isolated: "An operator isolated the member; end the isolation there when it is healthy again.",
   crowded: "Add this member to the remote member's peers (setPeers), or raise provisionalPeersMax.",
   certificateName:

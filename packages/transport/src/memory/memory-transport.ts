@@ -327,9 +327,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
   private serve(from: NodeId, peer: MemoryPeer, payload: Uint8Array): void {
     const handlers = this.handlers;
     if (handlers === null) return;
-    peer.server.serve(decodeRequest(payload), protocolVersions.max, handlers, (response) =>
-      this.respond(from, response),
-    );
+    peer.server.serve(decodeRequest(payload), handlers, (response) => this.respond(from, response));
   }
 
   private respond(to: NodeId, response: ResponsePayload): void {

@@ -386,7 +386,7 @@ export class Peer {
     } else if (unit.type === FrameType.request) {
       const handlers = this.owner.handlers();
       if (handlers === null) return;
-      this.server.serve(decodeRequest(unit.payload), connection.identity.version, handlers, (response) =>
+      this.server.serve(decodeRequest(unit.payload), handlers, (response) =>
         this.respond(incoming, response),
       );
     } else {

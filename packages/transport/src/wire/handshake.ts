@@ -24,7 +24,7 @@ import type { Lane } from "./lane.ts";
 export type VersionRange = { readonly min: number; readonly max: number };
 
 /** The protocol versions that this release supports. See "Versions" in the README. */
-export const protocolVersions: VersionRange = { min: 7, max: 8 };
+export const protocolVersions: VersionRange = { min: 8, max: 8 };
 
 /** The dialer introduces itself. */
 export type Hello = {
