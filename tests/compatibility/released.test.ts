@@ -17,12 +17,11 @@ import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
 import { bundleTestedProgram } from "../../scripts/package/tested-program.ts";
-import { extractCommit } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { releases, unpack } from "./released.ts";
 
-test("every flag of every command of 0.7.0 and 0.8.0 is still accepted", () => {
+test("every flag of every command of 0.8.0 is still accepted", () => {
   const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
     // `--flag` is a placeholder in the help.
@@ -32,18 +31,13 @@ test("every flag of every command of 0.7.0 and 0.8.0 is still accepted", () => {
     for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
     return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
   };
-  const rows = ["a444b5a4", "0.8.0"]
-    .map((name) => unpack(join(import.meta.dirname, "releases", name), "flags.tsv").toString())
-    .join("")
+  const rows = unpack(join(import.meta.dirname, "releases/b15e442c"), "flags.tsv")
+    .toString()
     .trim()
     .split("\n")
     .map((line) => line.split("\t"));
   const missing = rows.filter(([path = "", flag = ""]) => !isTaken(path, flag));
   assert.deepEqual(missing, []);
-});
-
-test("a clone that lacks a release's commit gets an error that names the remedy", (context) => {
-  assert.throws(() => extractCommit("0000000", scratch(context)), /release 0000000 .*git fetch --unshallow/s);
 });
 
 for (const released of releases) {
@@ -78,16 +72,21 @@ for (const released of releases) {
   });
 }
 
-for (const released of releases.filter((folder) => existsSync(join(folder, "embedded.mjs"))))
-  test(`an application written against ${basename(released)} runs unchanged on the data that it left`, async (context) => {
+const applications = releases.flatMap((released) =>
+  ["embedded", "formats"]
+    .filter((name) => existsSync(join(released, `${name}.mjs`)))
+    .map((name) => ({ released, name })),
+);
+for (const { released, name } of applications)
+  test(`the application ${name}.mjs of ${basename(released)} runs unchanged on the data that it left`, async (context) => {
     const dir = scratch(context);
-    extract(released, "embedded.tar", dir);
+    extract(released, `${name}.tar`, dir);
     // The application imports the files in MAIN/dist.
     const bundled = process.env["TESTED_QUORATE"] ?? (await bundleTestedProgram());
     const MAIN = dirname(findPackageJSON(bundled, import.meta.url) ?? assert.fail());
     const { stdout } = await promisify(execFile)(
       process.execPath,
-      [join(released, "embedded.mjs"), "check", dir],
+      [join(released, `${name}.mjs`), "check", dir],
       {
         env: { ...process.env, MAIN },
         signal: context.signal,

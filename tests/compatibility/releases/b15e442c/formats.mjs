@@ -1,5 +1,5 @@
-// node embedded.mjs write|check DIR: an application written against 0.8.0, with three join() replicas, an archive, a typed
-// machine, a disk machine and a restored server. `write` made embedded.tar.zst and died by SIGKILL; `check` must pass on it in every
+// node formats.mjs write|check DIR: an application written against 0.8.0, with three join() replicas, an archive, a typed
+// machine, a disk machine and a restored server. `write` made formats.tar.zst and died by SIGKILL; `check` must pass on it in every
 // later release. MAIN is a built checkout. For `write`, PREVIOUS is one of 0.7.0.
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
