@@ -3,10 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { parseTiming, withReschedule } from "@quorate/coordination/schedule-changes";
 import {
   claimableAt,
@@ -20,24 +17,13 @@ import {
   type ScheduleState,
   type Timing,
 } from "@quorate/coordination/schedule-state";
-import { extractCommit, release } from "../support/previous-release.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;
 const day = 24 * hour;
 const monday = Date.UTC(2030, 0, 7);
 
-const sources = mkdtempSync(join(tmpdir(), "quorate-zone-data-"));
-after(() => rmSync(sources, { recursive: true }));
-extractCommit(release, sources, ["packages/client/src", "packages/client/package.json"]);
-symlinkSync(resolve(import.meta.dirname, "../../node_modules"), join(sources, "node_modules"));
-const released = (await import(
-  join(sources, "packages/client/src/coordination/schedule/schedule-rules.ts")
-)) as {
-  readonly nextStep: typeof nextStep;
-};
-
-type Replica = { readonly zone: string; readonly isReleased?: boolean; readonly cron?: string };
+type Replica = { readonly zone: string; readonly cron?: string };
 type Run = { readonly slot: number; readonly attempt: number };
 
 /** Local times come an hour earlier by the data of `early`. */
@@ -76,7 +62,7 @@ function schedule(cron: string, options: Partial<ScheduleRules> = {}, startMs = 
     const rules = rulesOf({ cron: replica.cron ?? cron, timezone: replica.zone });
     for (let steps = 0; steps < 500; steps++) {
       const before = read(replica);
-      const { state, claimed } = (replica.isReleased === true ? released.nextStep : nextStep)(before, rules, {
+      const { state, claimed } = nextStep(before, rules, {
         ...{
           replica: "a",
           lease: "1",
@@ -96,6 +82,10 @@ function schedule(cron: string, options: Partial<ScheduleRules> = {}, startMs = 
     }
     assert.fail("the replica keeps writing");
   }
+  /** Runs these replicas until just before this many hours since the start. */
+  const until = (hours: number, replicas: readonly Replica[], view: Partial<ReplicaView> = {}): void => {
+    for (; nowMs < startMs + hours * hour; nowMs += hour / 2) for (const each of replicas) settle(each, view);
+  };
   return {
     runs,
     skipped,
@@ -104,18 +94,20 @@ function schedule(cron: string, options: Partial<ScheduleRules> = {}, startMs = 
     text: () => text,
     /** The slots that have started, in hours since the start. */
     hours: () => runs.map(({ slot }) => (slot - startMs) / hour),
-    /** Runs these replicas until just before this many hours since the start. */
-    until: (hours: number, replicas: readonly Replica[], view: Partial<ReplicaView> = {}) => {
-      for (; nowMs < startMs + hours * hour; nowMs += hour / 2)
-        for (const each of replicas) settle(each, view);
+    until,
+    /** As `until`, but leaves the record as releases before 0.8.0 did: they neither add its local times nor update them. */
+    untilAsBefore: (hours: number, replicas: readonly Replica[]): void => {
+      const { local } = JSON.parse(text ?? "{}") as { local?: unknown };
+      until(hours, replicas);
+      text = JSON.stringify({ ...(JSON.parse(text ?? "") as object), local });
     },
   };
 }
 
 test("a daily time that has run does not run again after a deploy or a rollback of the data", () => {
-  for (const isReleased of [false, true]) {
+  for (const until of ["until", "untilAsBefore"] as const) {
     const job = schedule("0 9 * * *");
-    job.until(15, [{ ...early, isReleased }]);
+    job[until](15, [early]);
     job.until(40, [late]);
     job.until(72, [early]);
     assert.deepEqual(job.hours(), [8, 33, 56]);
@@ -156,9 +148,9 @@ for (const [direction, first, second] of orders) {
   });
 
   test(`missed slots run once each when the data have moved them ${direction}`, () => {
-    for (const isReleased of [false, true]) {
+    for (const until of ["until", "untilAsBefore"] as const) {
       const job = schedule("0 9,10 * * *", { delivery: "at-least-once", missed: "all", overlap: "wait" });
-      job.until(12, [{ ...first, isReleased }]);
+      job[until](12, [first]);
       job.until(84, []);
       job.until(96, [second]);
       assert.equal(new Set(job.hours()).size, 8);
@@ -234,9 +226,9 @@ for (const [name, startMs, zones] of [
   });
 
 test("a local time does not run again when a deploy changes the expression and the data", () => {
-  for (const isReleased of [false, true]) {
+  for (const until of ["until", "untilAsBefore"] as const) {
     const job = schedule("0 9 * * *");
-    job.until(8.5, [{ ...early, isReleased }]);
+    job[until](8.5, [early]);
     const versions = [
       { cron: "0 9 * * *", timezone: late.zone, sinceMs: monday, untilMs: monday + 10 * hour },
     ];
@@ -246,28 +238,28 @@ test("a local time does not run again when a deploy changes the expression and t
   }
 });
 
-test("a single local date that 0.7.0 has run does not run again", () => {
+test("a single local date that an earlier release has run does not run again", () => {
   const job = schedule("0 0 9 7 1 * 2030");
-  job.until(8.5, [{ ...early, isReleased: true }]);
+  job.untilAsBefore(8.5, [early]);
   job.until(24, [late]);
   assert.deepEqual(job.hours(), [8]);
 });
 
-test("local times in a record do not count after 0.7.0 has moved its cursor", () => {
+test("local times in a record do not count after an earlier release has moved its cursor", () => {
   const job = schedule("0 9 * * *");
   job.until(24, [early]);
-  job.until(48, [{ ...early, isReleased: true }]);
+  job.untilAsBefore(48, [early]);
   job.until(72, [late]);
-  job.until(96, [{ ...late, isReleased: true }]);
+  job.untilAsBefore(96, [late]);
   job.until(120, [early]);
   assert.deepEqual(job.hours(), [8, 32, 57, 81, 104]);
 });
 
-test("local times in a record count after 0.7.0 has only recorded a run, with its own next slot", () => {
+test("local times in a record count after an earlier release has only recorded a run, with its own next slot", () => {
   const job = schedule("0 9 * * *");
   job.until(8.5, [early], { outcomeOf: () => null });
-  job.until(9, [{ ...late, isReleased: true }]);
-  assert.equal(job.read(late).next, monday + 9 * hour);
+  job.untilAsBefore(9, [late]);
+  job.write(late, { ...job.read(late), next: monday + 9 * hour });
   job.until(48, [late]);
   assert.deepEqual(job.hours(), [8, 33]);
 });

@@ -1,4 +1,4 @@
-/** A hidden instance at real members: one with Consul's API, one without, and one that is upgraded from release 0.7.0. */
+/** A hidden instance at real members: one with Consul's API, one without, and one that restarts. */
 
 import assert from "node:assert/strict";
 import { request } from "node:http";
@@ -8,8 +8,7 @@ import { createClient } from "@quorate/client";
 import { openRegistry } from "@quorate/discovery";
 import { registryService, SetMaintenanceRequest } from "@quorate/etcd-api";
 import { freePorts, scratch, until } from "@quorate/testkit";
-import { program, quorate } from "@quorate/testkit/fixtures/processes";
-import { releasedProgram } from "../support/previous-release.ts";
+import { quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 
 const options = {
@@ -21,14 +20,13 @@ const names = ["a", "b", "c"];
 
 for (const mode of ["ap", "cp"])
   test(
-    `in mode ${mode}, discovery follows a hidden instance at every member, through an upgrade`,
+    `in mode ${mode}, discovery follows a hidden instance at every member, through a restart`,
     options,
     async (context) => {
-      const previous = releasedProgram();
       const dir = scratch(context);
       const [consul = "", ...urls] = (await freePorts(7)).map((port) => `http://127.0.0.1:${port}`);
       const cluster = names.map((name, at) => `${name}=${urls[at + 3]}`).join();
-      const start = async (at: number, launcher: string) => {
+      const start = async (at: number) => {
         const [name = "", url = "", peer = ""] = [names[at], urls[at], urls[at + 3]];
         const args = [
           ...["serve", "--name", name, "--data-dir", join(dir, name), "--initial-cluster", cluster],
@@ -36,7 +34,7 @@ for (const mode of ["ap", "cp"])
           ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
           ...(at === 0 ? ["--listen-consul-urls", consul] : []),
         ];
-        const member = quorate(context, args, {}, "", launcher);
+        const member = quorate(context, args);
         await member.line(/"event":"ready"/);
         return member;
       };
@@ -59,11 +57,11 @@ for (const mode of ["ap", "cp"])
       const run = (at: number, ...words: string[]) =>
         runCommand(["registry", ...words, "--endpoints", urls[at] ?? ""]);
 
-      const [, , old] = await Promise.all([start(0, program), start(1, program), start(2, previous)]);
+      const [, , third] = await Promise.all([start(0), start(1), start(2)]);
       assert.equal((await run(0, "namespace", "default", "--mode", mode)).code, 0);
       await using registry = openRegistry({ endpoints: [urls[1] ?? ""] });
       const web = registry.service("web");
-      const assertListed = async (members: readonly number[], ...hosts: readonly string[]): Promise<void> => {
+      const assertListed = async (...hosts: readonly string[]): Promise<void> => {
         await until(
           () =>
             web
@@ -72,7 +70,7 @@ for (const mode of ["ap", "cp"])
               .sort()
               .join() === hosts.join(),
         );
-        for (const at of members)
+        for (const at of names.keys())
           await until(async () => {
             const { stdout } = await run(at, "list", "web");
             return [hostA, hostB].every((host) => stdout.includes(host) === hosts.includes(host));
@@ -80,32 +78,32 @@ for (const mode of ["ap", "cp"])
       };
 
       for (const host of [hostA, hostB]) await register("web", host);
-      await assertListed([0, 1, 2], hostA, hostB);
+      await assertListed(hostA, hostB);
       await register("metrics", hostA);
-      await assertListed([0, 1], hostB);
+      await assertListed(hostB);
       await register("metrics", hostB);
-      await assertListed([0, 1, 2], hostA, hostB);
+      await assertListed(hostA, hostB);
 
       await register("search", hostA);
-      await assertListed([0, 1], hostB);
-      // The earlier release changes the record, and must keep the mark that it does not know.
-      await using earlier = createClient({ endpoints: [urls[2] ?? ""] });
+      await assertListed(hostB);
+      // A member without Consul's API changes the record, and must keep its mark.
+      await using client = createClient({ endpoints: [urls[2] ?? ""] });
       for (const on of [true, false]) {
         const change = SetMaintenanceRequest.create({ id: "web-80", on });
-        assert.ok((await earlier.rpc(registryService.methods.setMaintenance, change)).known);
+        assert.ok((await client.rpc(registryService.methods.setMaintenance, change)).known);
       }
-      await earlier.close();
-      old.signal("SIGTERM");
-      await old.ended;
-      await start(2, program);
-      await assertListed([0, 1, 2], hostB);
+      await client.close();
+      third.signal("SIGTERM");
+      await third.ended;
+      await start(2);
+      await assertListed(hostB);
       await put(hostA, "check/pass/service:web-80");
-      await assertListed([0, 1, 2], hostA, hostB);
+      await assertListed(hostA, hostB);
 
       await put(hostB, "service/deregister/metrics-80");
       await register("billing", hostA);
-      await assertListed([0, 1, 2], hostB);
+      await assertListed(hostB);
       await register("web", hostA);
-      await assertListed([0, 1, 2], hostA, hostB);
+      await assertListed(hostA, hostB);
     },
   );

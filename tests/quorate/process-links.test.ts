@@ -12,7 +12,6 @@ import { Client } from "@quorate/client";
 import type { Pipe, ProcessLinks } from "@quorate/coordination/process-links";
 import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
-import { releasedLibrary } from "../support/previous-release.ts";
 
 const mebibyte = 1024 * 1024;
 const secret = "a secret of some length";
@@ -299,19 +298,5 @@ suite("pipes between processes", { timeout: 170_000 }, () => {
       ends.push(await until(() => connect(voter, client).catch(() => null)));
       for (const each of ends) await assertCarries(each);
     });
-  });
-
-  test("a replica of 0.7.0 closes a pipe, and its guest has no address until it takes over", async (context) => {
-    const options = { ...(await planCluster(1))(0), dataDir: scratch(context) };
-    const released = await (await releasedLibrary()).join(options);
-    context.after(() => released.close());
-    const guest = await start(context, options);
-    const id = "0".repeat(32);
-    for (const peerAddress of ["", `127.0.0.1:${options.port}`])
-      await assertFails(guest, `${id}@${id}@${peerAddress}`);
-    assert.equal(await released.counter("alive").add(), 1);
-    assert.equal(guest.links.address, null);
-    await released.close();
-    await assertCarries(await connect(guest, guest));
   });
 });

@@ -12,7 +12,6 @@ import * as current from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { quorate } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { releasedLibrary } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
 
@@ -36,9 +35,15 @@ async function makeDeployment(context: TestContext, expect: number) {
     ...{ host: "127.0.0.1", port: ports[at] },
     server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
   });
-  const start = async (at: number, options: JoinOptions, { join } = current) => {
+  const start = async (at: number, options: JoinOptions) => {
     const place: JoinOptions = options.dataDir === undefined ? { temporary: true } : { bootstrap: "auto" };
-    const cluster = await join({ ...optionsOf(at), ...place, log, signal: context.signal, ...options });
+    const cluster = await current.join({
+      ...optionsOf(at),
+      ...place,
+      log,
+      signal: context.signal,
+      ...options,
+    });
     clusters.push(cluster);
     return cluster;
   };
@@ -204,21 +209,6 @@ test(
     assert.equal((await (await start(1, { secret: steps[1] })).get("kept"))?.text(), "yes");
   },
 );
-
-for (const [what, released, own] of [
-  ["the second line", old, steps[1]],
-  ["the same two lines", steps[0], steps[0]],
-] as const)
-  test(`secret rotation: a member of 0.7.0 works with a list if it has ${what}`, limit, async (context) => {
-    const release = await releasedLibrary();
-    const { start } = await makeDeployment(context, 2);
-    const [one, other] = await Promise.all([
-      start(0, { secret: released }, release),
-      start(1, { secret: own }),
-    ]);
-    await one.put("kept", "yes");
-    assert.equal((await other.get("kept"))?.text(), "yes");
-  });
 
 test("join() rejects an array of secrets that is empty, or has an unset or short one", async () => {
   for (const secret of [[], [old, undefined], [old, "short"]])

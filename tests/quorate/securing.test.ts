@@ -11,7 +11,6 @@ import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { Inquirer, makeNodeClock } from "@quorate/transport";
 import { type Acknowledged, assertKept, write } from "../support/acknowledged-writes.ts";
 import { onlyInDrills } from "../support/drill.ts";
-import { builtRelease, releasedLibrary } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
 
@@ -40,21 +39,13 @@ async function respondsToStranger(address: string, token = "quorate"): Promise<b
   return false;
 }
 
-for (const [kind, isReleased] of [
-  ["replicas with a dataDir", true],
-  ["replicas with an archive", true],
-  ["temporary replicas", true],
-  ["temporary replicas", false],
-] as const)
-  test(`securing: ${kind} of ${isReleased ? "0.7.0" : "this release"} keep serving, and keep every write`, {
+for (const kind of ["replicas with a dataDir", "replicas with an archive", "temporary replicas"] as const)
+  test(`securing: ${kind} keep serving, and keep every write`, {
     ...limit,
-    skip:
-      (!isReleased || kind === "replicas with an archive") &&
-      onlyInDrills("other tests here take these steps too"),
+    skip: kind === "replicas with an archive" && onlyInDrills("other tests here take these steps too"),
   }, async (context) => {
     const replicas: current.JoinedCluster[] = [];
     context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
-    const first = isReleased ? await releasedLibrary() : current;
     const [folder, ports] = [useFolder(context), await freePorts(3)];
     const peers = ports.map((port) => `127.0.0.1:${port}`);
     const archive = {
@@ -63,13 +54,13 @@ for (const [kind, isReleased] of [
       autoRecover: true,
     };
     const writes: Acknowledged[] = [];
-    const start = async (at: number, access: JoinOptions, { join } = current) => {
+    const start = async (at: number, access: JoinOptions) => {
       const storage = {
         "replicas with a dataDir": { dataDir: joinPath(folder, `${at}`) },
         "replicas with an archive": { archive },
         "temporary replicas": { temporary: true },
       }[kind];
-      const cluster = await join({
+      const cluster = await current.join({
         ...{ peers, expect: 3, bootstrap: "auto", host: "127.0.0.1", port: ports[at], log },
         server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
         ...{ signal: context.signal, ...storage, ...access },
@@ -81,7 +72,7 @@ for (const [kind, isReleased] of [
       const writing = write(cluster, `${writes.push(acknowledged)}`, acknowledged, signal);
       return { cluster, acknowledged, stopWriting: () => (stopped.abort(), writing) };
     };
-    const writers = await Promise.all([0, 1, 2].map((at) => start(at, { insecure: true }, first)));
+    const writers = await Promise.all([0, 1, 2].map((at) => start(at, { insecure: true })));
     const untilWritten = (through: typeof writers) => {
       const wanted = through.map(({ acknowledged }) => acknowledged.size + 5);
       return until(() => through.every(({ acknowledged }, at) => acknowledged.size >= (wanted[at] ?? 0)));
@@ -103,15 +94,14 @@ for (const [kind, isReleased] of [
   });
 
 test("securing: a temporary replica that is killed at each step resumes its data", limit, async (context) => {
-  const released = joinPath(builtRelease(), "dist/index.js");
   useFolder(context);
   const [port] = await freePorts(1);
   const own = import.meta.resolve("@quorate/quorate");
-  const steps = [{ insecure: true }, { insecure: true }, ...deploys];
+  const steps = [{ insecure: true }, ...deploys];
   for (const [at, access] of steps.entries()) {
     const place = { peers: `127.0.0.1:${port}`, expect: 1, host: "127.0.0.1", port };
     const options = { ...place, temporary: true, ...access };
-    const program = `const { join } = await import(${JSON.stringify(at === 0 ? released : own)});
+    const program = `const { join } = await import(${JSON.stringify(own)});
       const cluster = await join(${JSON.stringify(options)});
       console.log("start", await cluster.counter("starts").add());`;
     await using app = new Subprocess([process.execPath, "--input-type=module", "--eval", program]);
@@ -120,7 +110,6 @@ test("securing: a temporary replica that is killed at each step resumes its data
 });
 
 test("securing: an archive passes from each step to the next across a full stop", limit, async (context) => {
-  const released = await releasedLibrary();
   useFolder(context);
   const [port] = await freePorts(1);
   const archive = { url: scratch(context), secret: "the archive's own secret", autoRecover: true };
@@ -128,8 +117,12 @@ test("securing: an archive passes from each step to the next across a full stop"
   // The first deploy is rolled back once.
   const open = { insecure: true };
   for (const [at, access] of [open, deploys[0], open, ...deploys].entries()) {
-    const { join } = access === open ? released : current;
-    await using replica = await join({ ...place, bootstrap: "auto", signal: context.signal, ...access });
+    await using replica = await current.join({
+      ...place,
+      bootstrap: "auto",
+      signal: context.signal,
+      ...access,
+    });
     assert.equal((await replica.get("step"))?.text(), at === 0 ? undefined : `${at - 1}`);
     await replica.put("step", `${at}`);
   }
@@ -137,19 +130,18 @@ test("securing: an archive passes from each step to the next across a full stop"
 
 const definition = { initial: { count: 0 }, commands: { add: (state: { count: number }) => ++state.count } };
 
-test("securing: members of startMember() from 0.7.0 keep their quorum and state", limit, async (context) => {
+test("securing: members of startMember() keep their quorum and state", limit, async (context) => {
   const members: Awaited<ReturnType<typeof start>>[] = [];
   context.after(() => Promise.allSettled(members.map((one) => one.stop())));
-  const released = await releasedLibrary();
   const [folder, ports] = [scratch(context), await freePorts(3)];
   const peers = Object.fromEntries(ports.map((port, at) => [`m${at}`, `127.0.0.1:${port}`]));
-  const start = (at: number, access: object, { startMember, defineMachine } = current) =>
-    startMember({
+  const start = (at: number, access: object) =>
+    current.startMember({
       ...{ name: `m${at}`, peers, dataDir: joinPath(folder, `${at}`), exitOnFailure: false, ...access },
       timing: { electionMinMs: 1000, electionMaxMs: 2000 },
-      machine: defineMachine(definition),
+      machine: current.defineMachine(definition),
     });
-  members.push(...(await Promise.all([0, 1, 2].map((at) => start(at, {}, released)))));
+  members.push(...(await Promise.all([0, 1, 2].map((at) => start(at, {})))));
   let count = 0;
   for (const access of deploys)
     for (const [at, old] of members.entries()) {

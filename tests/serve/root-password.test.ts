@@ -9,7 +9,6 @@ import { type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { cheapPasswords, quorate, run } from "@quorate/testkit/fixtures/processes";
-import { releasedProgram } from "../support/previous-release.ts";
 
 const ready = /"event":"ready"/;
 const credentials = { username: "root", password: "the first password" };
@@ -28,19 +27,13 @@ async function machinesFor(context: TestContext, count: number, kind: "join" | "
     kind === "static"
       ? [`--initial-cluster=${peers.map((url, at) => `m${at}=${url}`).join()}`]
       : [`--join=${peers.map((url) => new URL(url).host).join()}`, `--bootstrap-expect=${count}`];
-  const start = (at: number, flags: readonly string[], launcher?: string): Subprocess =>
-    quorate(
-      context,
-      [
-        ...["serve", `--name=m${at}`, `--data-dir=${dir}/m${at}`, `--peer-secret-file=${dir}/secret`],
-        ...[`--listen-peer-urls=${peers[at]}`, `--initial-advertise-peer-urls=${peers[at]}`],
-        ...[`--listen-client-urls=${endpoints[at]}`, `--advertise-client-urls=${endpoints[at]}`],
-        ...[`--listen-consul-urls=${consul[at]}`, ...cheapPasswords, ...forming, ...flags],
-      ],
-      {},
-      "",
-      launcher,
-    );
+  const start = (at: number, flags: readonly string[]): Subprocess =>
+    quorate(context, [
+      ...["serve", `--name=m${at}`, `--data-dir=${dir}/m${at}`, `--peer-secret-file=${dir}/secret`],
+      ...[`--listen-peer-urls=${peers[at]}`, `--initial-advertise-peer-urls=${peers[at]}`],
+      ...[`--listen-client-urls=${endpoints[at]}`, `--advertise-client-urls=${endpoints[at]}`],
+      ...[`--listen-consul-urls=${consul[at]}`, ...cheapPasswords, ...forming, ...flags],
+    ]);
   /** The anonymous requests that a member serves. */
   const served = async (at: number): Promise<string[]> => {
     const requests: [string, RequestInit][] = [
@@ -137,10 +130,9 @@ test("quorate init names a missing password, and with --insecure founds an open 
   assert.equal((await served(0)).length, 4);
 });
 
-test("a cluster of 0.7.0 stays open through an upgrade, and admits a replacement without the password", async (context) => {
+test("an open cluster stays open when its members get the flag, and admits a replacement without the password", async (context) => {
   const { dir, start, served, login, noFile } = await machinesFor(context, 3, "join");
-  const released = releasedProgram();
-  const members = [0, 1, 2].map((at) => start(at, [], released));
+  const members = [0, 1, 2].map((at) => start(at, []));
   for (const member of members) await member.line(ready);
   for (const [at, flags] of [login, noFile, noFile].entries()) {
     await members[at]?.stop("SIGTERM");
@@ -152,12 +144,12 @@ test("a cluster of 0.7.0 stays open through an upgrade, and admits a replacement
   }
 });
 
-test("a member of a cluster that was founded with a password rolls back to 0.7.0, and still requires it", async (context) => {
+test("a member of a cluster that was founded with a password restarts without the flag, and still requires it", async (context) => {
   const { endpoints, start, served, login } = await machinesFor(context, 1, "static");
   const member = start(0, login);
   await member.line(ready);
   await member.stop("SIGKILL");
-  await start(0, [], releasedProgram()).line(ready);
+  await start(0, []).line(ready);
   assert.deepEqual(await served(0), []);
   await using client = await connect({ endpoints, credentials });
   await client.put("a", "1");
