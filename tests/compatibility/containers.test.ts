@@ -2,7 +2,7 @@
  * The same loads on a past release and on the current commit, with the defaults of small containers. What the release served within
  * the container's memory, the current commit must serve too.
  *
- * `QUORATE_DRILL_RELEASE` names another commit than that of 0.7.0. `QUORATE_DRILL_CASES` selects titles by a regular expression.
+ * `QUORATE_DRILL_RELEASE` names another commit than that of 0.8.0. `QUORATE_DRILL_CASES` selects titles by a regular expression.
  */
 
 import assert from "node:assert/strict";

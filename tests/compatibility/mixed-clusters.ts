@@ -1,4 +1,4 @@
-/** Clusters in the test's process, for replicas of 0.7.0 and of this checkout. */
+/** Clusters in the test's process, for replicas of 0.8.0 and of this checkout. */
 
 import { join } from "node:path";
 import type { TestContext } from "node:test";

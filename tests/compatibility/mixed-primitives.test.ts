@@ -1,4 +1,4 @@
-/** Replicas and members of 0.7.0 and of this checkout, side by side as in a rolling deploy or its rollback. */
+/** Replicas and members of 0.8.0 and of this checkout, side by side as in a rolling deploy or its rollback. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -18,7 +18,7 @@ import * as current from "@quorate/quorate";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { noEtcd, onlyMember, program, quorate, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { commits, releasedLibrary, releasedProgram } from "../support/previous-release.ts";
+import { releasedLibrary, releasedProgram } from "../support/previous-release.ts";
 import { makeMembers, restingLeader } from "../support/resting-members.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
@@ -27,13 +27,14 @@ import { makeReplicas, serveOne } from "./mixed-clusters.ts";
 const ignore = (): void => undefined;
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 /** What every replica must have done before the next one is replaced. */
-const uses = ["lock", "election", "permit", "map", "counter", "rate limit"];
+const uses = ["lock", "election", "permit", "map", "counter", "rate limit", "machine"];
 
 /** What all replicas together have done. */
 class Ledger {
   readonly problems: string[] = [];
   readonly slots: number[] = [];
   readonly numbers: number[] = [];
+  readonly sums: number[] = [];
   readonly singletonHolders = new Set<string>();
   updates = 0;
   allowed = 0;
@@ -48,7 +49,16 @@ class Ledger {
   }
 }
 
-async function startReplica(client: Client, replica: string, ledger: Ledger, isClientKept: boolean) {
+const openSum = ({ defineMachine }: typeof current, client: Client = assert.fail()) =>
+  client.machine("sum", defineMachine({ initial: { sum: 0 }, commands: { add: (state) => ++state.sum } }));
+
+async function startReplica(
+  version: typeof current,
+  client: Client,
+  replica: string,
+  ledger: Ledger,
+  isClientKept: boolean,
+) {
   const onError = (error: Error): number => ledger.problems.push(`${replica}: ${error.message}`);
   const counts = new Map<string, number>();
   let isStopping = false;
@@ -82,6 +92,7 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
   });
   const semaphore = client.semaphore("pool", { limit: 3 });
   const map = await client.map<number>("sums", { onError });
+  const machine = await openSum(version, client);
   const loops = Promise.all([
     ...[1, 2, 3].flatMap((weight) => [
       repeat("lock", () => client.withLock("job", guarded("the lock", 1, 1))),
@@ -95,6 +106,7 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
     }),
     repeat("map", () => map.update("sum", (sum = 0) => sum + 1).then(() => ledger.updates++)),
     repeat("counter", async () => ledger.numbers.push(await client.counter("ids").next({ batchSize: 5 }))),
+    repeat("machine", async () => ledger.sums.push(await machine.propose("add"))),
     repeat("rate limit", async () => {
       if ((await client.rateLimit("api", quota).consume()).isAllowed) ledger.allowed++;
     }),
@@ -102,7 +114,7 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
   const stop = async (): Promise<void> => {
     isStopping = true;
     await loops;
-    if (isClientKept) await Promise.all([singleton.stop(), schedule.stop()]);
+    if (isClientKept) await Promise.all([singleton.stop(), schedule.stop(), machine.close()]);
     else await client.close();
   };
   return { counts, stop, [Symbol.asyncDispose]: stop };
@@ -113,7 +125,7 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
   return Promise.all(versions.map(await makeReplicas(context)));
 }
 
-test("a replica of 0.7.0 waits for an owner's lock and for a list of names, and they wait for it; its map spares shared leases", async (context) => {
+test("a replica of 0.8.0 waits for an owner's lock and for a list of names, and they wait for it; its map spares shared leases", async (context) => {
   const former = await releasedLibrary();
   const members = await joinAll(context, [former, former, current]);
   await using stack = new AsyncDisposableStack();
@@ -140,7 +152,7 @@ test("a replica of 0.7.0 waits for an owner's lock and for a list of names, and 
   await second.release();
   await both.run(() => assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "busy" }));
 
-  // A nested lock of 0.7.0 gets the name that a waiting list has taken first.
+  // A nested lock of 0.8.0 gets the name that a waiting list has taken first.
   const outer = await semaphore.acquire();
   const listing = both.run(() => undefined);
   await until(async () => (await holds()) === "true,false");
@@ -148,7 +160,7 @@ test("a replica of 0.7.0 waits for an owner's lock and for a list of names, and 
   await outer.release();
   await listing;
 
-  // A map of 0.7.0 never revokes a lease that other entries share.
+  // A map of 0.8.0 never revokes a lease that other entries share.
   const open = (replica: Client) => replica.map<number>("sessions", { ttlSeconds: 86_400 });
   const [oldMap, map] = [await open(old), await open(client)];
   const leaseOf = async (key: string) => (await client.get(`/quorate/map/sessions/${key}`))?.lease;
@@ -168,7 +180,7 @@ const kinds = [
   ["etcd", drill || noEtcd],
 ] as const;
 for (const [kind, skip] of kinds)
-  test(`replicas of 0.7.0 and this checkout share every primitive on ${kind}`, {
+  test(`replicas of 0.8.0 and this checkout share every primitive on ${kind}`, {
     skip,
   }, async (context) => {
     const former = await releasedLibrary();
@@ -188,9 +200,9 @@ for (const [kind, skip] of kinds)
       started.push(replica);
       // A member's next replica uses the same client, so the previous one stops first.
       if (isEmbedded && running.length === 3) await running.shift()?.stop();
-      const client =
-        members[at] ?? (await (versions[at] ?? current).connect({ endpoints, coordination: { replica } }));
-      running.push(stack.use(await startReplica(client, replica, ledger, isEmbedded)));
+      const version = versions[at] ?? current;
+      const client = members[at] ?? (await version.connect({ endpoints, coordination: { replica } }));
+      running.push(stack.use(await startReplica(version, client, replica, ledger, isEmbedded)));
       if (running.length > 3) await running.shift()?.stop();
       for (const { counts } of running) counts.clear();
       const slots = ledger.slots.length;
@@ -213,6 +225,10 @@ for (const [kind, skip] of kinds)
     );
     assert.equal(new Set(numbers).size, numbers.length);
     assert.equal((await client.map("sums")).get("sum"), ledger.updates);
+    assert.deepEqual(
+      ledger.sums.toSorted((one, other) => one - other),
+      ledger.sums.map((_, index) => index + 1),
+    );
     assert.ok(ledger.allowed > 0 && ledger.allowed <= quota.limit);
     for (const replica of started.slice(0, -2)) assert.ok(ledger.singletonHolders.has(replica), replica);
     for (const prefix of ["job/", "primary/", "/quorate/semaphore/", "/quorate/singleton/"])
@@ -220,18 +236,13 @@ for (const [kind, skip] of kinds)
     context.diagnostic(`${slots.length} slots, ${ledger.updates} updates, ${numbers.length} numbers`);
   });
 
-test("counters keep every change while a replica rolls back to 0.7.0, which cannot open a machine of the new format", async (context) => {
+test("counters and a machine keep every change while a replica rolls back to 0.8.0", async (context) => {
   const former = await releasedLibrary();
   const start = await makeReplicas(context);
   const replicas = await Promise.all([0, 1, 2].map((at) => start(current, at)));
   await using stack = new AsyncDisposableStack();
   stack.defer(async () => void (await Promise.all(replicas.map((replica) => replica.close()))));
   const values: number[] = [];
-  const openSum = (version: typeof current, client: Client = assert.fail()) =>
-    client.machine(
-      "sum",
-      version.defineMachine({ initial: { sum: 0 }, commands: { add: (state) => ++state.sum } }),
-    );
   const machine = await openSum(current, replicas[1]);
   assert.equal(await machine.propose("add"), 1);
   const addAt = (...places: readonly number[]) =>
@@ -251,18 +262,51 @@ test("counters keep every change while a replica rolls back to 0.7.0, which cann
   for (const replica of replicas) await until(() => sharesWrite(replica));
   await addAt(0, 1, 2);
   await replicas[0]?.close();
-  // The member of 0.7.0 will apply these entries.
+  // The member of 0.8.0 will apply these entries.
   await addAt(1, 2);
   replicas[0] = await start(former, 0);
-  await assert.rejects(openSum(former, replicas[0]), { code: "machine-stopped", message: /unknown format/ });
+  const rolledBack = await openSum(former, replicas[0]);
+  assert.equal(await rolledBack.propose("add"), 2);
   for (const replica of replicas) await until(() => sharesWrite(replica));
   await addAt(0, 1, 2);
   assert.equal(new Set(values).size, values.length);
   for (const replica of replicas) assert.equal(await replica.counter("hits").get(), values.length);
-  assert.equal(await machine.propose("add"), 2);
+  assert.equal(await machine.propose("add"), 3);
+  assert.equal(await rolledBack.read(({ sum }) => sum), 3);
 });
 
-test("replicas of 0.7.0 and new ones run no slot twice, and obey a pause", {
+test("replicas of 0.8.0 and this checkout call each other's shards, and take them over with a higher token", async (context) => {
+  const former = await releasedLibrary();
+  const members = await joinAll(context, [former, current, current]);
+  await using stack = new AsyncDisposableStack();
+  stack.defer(async () => void (await Promise.all(members.map((member) => member.close()))));
+  const open = (at: number) =>
+    (members[at] ?? assert.fail()).shards("rooms", ({ fencingToken }) => ({
+      holder: () => ({ at, fencingToken }),
+    }));
+  const patient = { timeoutMs: 60_000 };
+  const old = open(0);
+  const before = await old.call("lobby", "holder", undefined, patient);
+  const upgraded = open(1);
+  const holders = new Set<number>();
+  let key = 0;
+  await until(async () => {
+    const name = `room ${key++}`;
+    const [one, other] = [
+      await old.call(name, "holder", undefined, patient),
+      await upgraded.call(name, "holder", undefined, patient),
+    ];
+    // A key can move between the two calls.
+    if (one.fencingToken === other.fencingToken) holders.add(one.at);
+    return holders.size === 2;
+  });
+  await members[0]?.close();
+  const after = await upgraded.call("lobby", "holder", undefined, patient);
+  assert.deepEqual([before.at, after.at], [0, 1]);
+  assert.ok(after.fencingToken > before.fencingToken);
+});
+
+test("replicas of 0.8.0 and new ones run no slot twice, and obey a pause", {
   skip: onlyInDrills("the next tests share schedules too"),
   timeout: 300_000,
 }, async (context) => {
@@ -311,7 +355,7 @@ test("replicas of 0.7.0 and new ones run no slot twice, and obey a pause", {
   assert.deepEqual([...codes], []);
 });
 
-test("replicas of 0.7.0 and new ones share results, changes, stored schedules and removals", {
+test("replicas of 0.8.0 and new ones share results, changes, stored schedules and removals", {
   timeout: 120_000,
 }, async (context) => {
   const previous = await releasedLibrary();
@@ -365,7 +409,7 @@ test("replicas of 0.7.0 and new ones share results, changes, stored schedules an
   assert.deepEqual(errors, []);
 });
 
-test("replicas of 0.7.0 and new ones run no slot twice after outages, changes of times and finished dates", {
+test("replicas of 0.8.0 and new ones run no slot twice after outages, changes of times and finished dates", {
   timeout: 120_000,
 }, async (context) => {
   const previous = await releasedLibrary();
@@ -439,7 +483,7 @@ test("replicas of 0.7.0 and new ones run no slot twice after outages, changes of
   assert.deepEqual(runs, [0]);
 });
 
-test("replicas of 0.7.0 and new ones agree on the times of a record", {
+test("replicas of 0.8.0 and new ones agree on the times of a record", {
   timeout: 120_000,
 }, async (context) => {
   const previous = await releasedLibrary();
@@ -480,7 +524,7 @@ test("replicas of 0.7.0 and new ones agree on the times of a record", {
     },
   );
 
-  await context.test("0.7.0 serves the requests of a schedule without slots", async () => {
+  await context.test("0.8.0 serves the requests of a schedule without slots", async () => {
     old.schedules.handle("manual", ignore);
     old.schedule("declared", "@yearly", ignore);
     await untilListed("declared");
@@ -495,7 +539,7 @@ test("replicas of 0.7.0 and new ones agree on the times of a record", {
   });
 
   await context.test(
-    "0.7.0 gives an interval with a start to the new replicas, and runs one of theirs",
+    "0.8.0 gives an interval with a start to the new replicas, and runs one of theirs",
     async () => {
       const when = { everyMs: 1_000, startAt: new Date("2020-01-01T00:00Z") };
       await untilListed("stored");
@@ -506,7 +550,7 @@ test("replicas of 0.7.0 and new ones agree on the times of a record", {
   );
 });
 
-test("a cluster with a member of 0.7.0 rests, and wakes for a write, under a leader of either release", async (context) => {
+test("a cluster with a member of 0.8.0 rests, and wakes for a write, under a leader of either release", async (context) => {
   const members = await makeMembers(context);
   const [old = assert.fail(), first = assert.fail(), second = assert.fail()] = members;
   const launcher = releasedProgram();
@@ -525,8 +569,8 @@ test("a cluster with a member of 0.7.0 rests, and wakes for a write, under a lea
   }
 });
 
-/** Restores a cluster of two members, starts them with these launchers, and then upgrades the second. */
-async function restoreMixed(context: TestContext, first: string, second: string): Promise<void> {
+test("a restored cluster with a member of 0.8.0 agrees, and keeps its start record through the upgrade", async (context) => {
+  const released = releasedProgram();
   const dir = scratch(context);
   const succeed = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await runCommand(args);
@@ -565,7 +609,7 @@ async function restoreMixed(context: TestContext, first: string, second: string)
       quorate(context, [...args, ...more], {}, "", launcher);
   };
   const [startA, startB] = [await prepare("a", urlA, peerA), await prepare("b", urlB, peerB)];
-  const members = [startA(first), startB(second)];
+  const members = [startA(program), startB(released)];
   await Promise.all(members.map((member) => member.line(/"event":"ready"/)));
   const { revision } = await clientOf(urlA).put("key", "value");
   assert.ok(revision > 1.5e15);
@@ -578,15 +622,9 @@ async function restoreMixed(context: TestContext, first: string, second: string)
   for (const url of [urlA, urlB])
     await assert.rejects(clientOf(url).counter("ids").next(), { code: "failed-precondition" });
   assert.equal((await clientOf(urlB).put("key", "again")).revision, revision + 1);
-}
+});
 
-test("a restored cluster with a member of 0.7.0 agrees, and keeps its start record through the upgrade", (context) =>
-  restoreMixed(context, program, releasedProgram()));
-
-test("a member that ran 0.6.0 in a restored cluster gets the start record when it is upgraded", (context) =>
-  restoreMixed(context, releasedProgram(), releasedProgram(commits["0.6.0"])));
-
-test("members of 0.7.0 and new ones share the setting of unique IDs, and replace each other's instances", {
+test("members of 0.8.0 and new ones share the setting of unique IDs, and replace each other's instances", {
   skip: process.platform !== "linux" && "needs several loopback addresses",
   timeout: 180_000,
 }, async (context) => {

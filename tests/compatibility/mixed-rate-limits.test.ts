@@ -1,10 +1,9 @@
-/** The shares of a rate limit beside real clients of 0.7.0, which know none. */
+/** The shares of a rate limit beside real clients of 0.8.0, with and without shares of their own. */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Client, RateLimiter } from "@quorate/client";
 import * as current from "@quorate/quorate";
-import { until } from "@quorate/testkit";
 import { releasedLibrary } from "../support/previous-release.ts";
 import { serveOne } from "./mixed-clusters.ts";
 
@@ -14,12 +13,12 @@ const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 async function setUp(context: TestContext) {
   const [former, endpoints] = [await releasedLibrary(), await serveOne(context)];
   const stack = new AsyncDisposableStack();
-  const open = async (version: typeof current) => {
+  const open = async (version: typeof current, shares = version === current) => {
     const client: Client = await version.connect({ endpoints });
     stack.defer(() => client.close());
     return {
       client,
-      limiter: client.rateLimit("api", { ...quota, ...(version === current && { shares: true }) }),
+      limiter: client.rateLimit("api", { ...quota, shares }),
     };
   };
   const { client } = await open(current);
@@ -37,7 +36,7 @@ async function useUp(limiter: RateLimiter, key: string): Promise<number> {
   return allowed;
 }
 
-test("rate limit: a client of 0.7.0 stays within the limit beside the share of a crashed replica", async (context) => {
+test("rate limit: a client of 0.8.0 stays within the limit beside the share of a crashed replica", async (context) => {
   await using scene = await setUp(context);
   const [crashed, other] = [await scene.open(current), await scene.open(current)];
   for (const key of ["unwritten", "written"]) await crashed.limiter.consume(key, 12);
@@ -45,11 +44,11 @@ test("rate limit: a client of 0.7.0 stays within the limit beside the share of a
   await other.limiter.consume("written", 100);
   await other.client.close();
   const { limiter } = await scene.open(scene.former);
-  assert.equal(await useUp(limiter, "unwritten"), 75);
+  assert.equal(await useUp(limiter, "unwritten"), 138);
   assert.equal(await useUp(limiter, "written"), 38);
 });
 
-test("rate limit: after a rollback, a client of 0.7.0 gets exactly what the shares have left", async (context) => {
+test("rate limit: after a rollback, a client of 0.8.0 gets exactly what the shares have left", async (context) => {
   await using scene = await setUp(context);
   const replicas = await Promise.all([0, 1, 2].map(() => scene.open(current)));
   for (const { limiter } of replicas) await limiter.consume("k", 10);
@@ -60,29 +59,30 @@ test("rate limit: after a rollback, a client of 0.7.0 gets exactly what the shar
   assert.equal(await useUp(limiter, "unused"), 150);
 });
 
-test("rate limit: replicas give up their shares for a client of 0.7.0, and claim none beside it", async (context) => {
+test("rate limit: replicas of 0.8.0 and new ones return their shares to each other, and keep the limit in a burst", async (context) => {
   await using scene = await setUp(context);
-  const replicas = await Promise.all([0, 1, 2].map(() => scene.open(current)));
-  for (const { limiter } of replicas) for (const key of ["burst", "k"]) await limiter.consume(key, 10);
-  const { limiter } = await scene.open(scene.former);
-  const burst = await Promise.all(Array.from({ length: 200 }, () => limiter.consume("burst")));
-  await until(async () => (await scene.guards()) === 0 && (await limiter.peek("unused")).remaining === 150);
-  const allowed = burst.filter(({ isAllowed }) => isAllowed).length + (await useUp(limiter, "burst"));
-  assert.ok(allowed <= 120, `${allowed} requests were allowed`);
-  assert.equal(await useUp(limiter, "k"), 120);
-  await (await scene.open(current)).limiter.consume("later", 10);
-  assert.equal(await scene.guards(), 0);
-  assert.equal(await useUp(limiter, "later"), 140);
+  const limiters = await Promise.all(
+    [scene.former, current].map(async (version) => (await scene.open(version, true)).limiter),
+  );
+  for (const limiter of limiters) for (const key of ["burst", "0", "1"]) await limiter.consume(key, 10);
+  assert.equal(await scene.guards(), 2);
+  for (const [at, limiter] of limiters.entries()) assert.equal(await useUp(limiter, `${at}`), 130);
+  const burst = await Promise.all(
+    limiters.flatMap((limiter) => Array.from({ length: 100 }, () => limiter.consume("burst"))),
+  );
+  let allowed = burst.filter(({ isAllowed }) => isAllowed).length;
+  for (const limiter of limiters) allowed += await useUp(limiter, "burst");
+  assert.ok(allowed <= 130, `${allowed} requests were allowed`);
 });
 
-test("rate limit: by default, a client of 0.7.0 gets the whole limit beside a replica of this release", async (context) => {
+test("rate limit: by default, a client of 0.8.0 gets the whole limit beside a replica of this release", async (context) => {
   await using scene = await setUp(context);
   await (await scene.open(current)).client.rateLimit("plain", quota).consume("other");
   const limiter = (await scene.open(scene.former)).client.rateLimit("plain", quota);
   assert.equal((await limiter.consume("k", 150)).isAllowed, true);
 });
 
-test("rate limit: 3 to 30 replicas reject no earlier than those of 0.7.0", async (context) => {
+test("rate limit: 3 to 30 replicas reject no earlier than those of 0.8.0", async (context) => {
   await using scene = await setUp(context);
   const connect = (version: typeof current) =>
     Promise.all(Array.from({ length: 30 }, () => scene.open(version)));

@@ -48,7 +48,7 @@ test("deploys of the installed package", { skip, timeout: 1_800_000 }, async (co
   await context.test("pm2 reload keeps one singleton running, and fails no write", (inner) =>
     runDrill(inner, "pm2", project),
   );
-  await context.test("replicas of 0.7.0 are replaced in place and by temporary ones", (inner) =>
+  await context.test("replicas of 0.8.0 are replaced in place and by temporary ones", (inner) =>
     runDrill(inner, "upgrade", project, join(builtRelease(), "dist/index.js")),
   );
 });

@@ -1,6 +1,6 @@
 /**
  * Builds of past releases, from the Git history. Each is made once, and kept in `node_modules/.cache`.
- * `node tests/support/previous-release.ts [COMMIT…]` builds them ahead of the tests, and prints their folders.
+ * `node tests/support/previous-release.ts [COMMIT…]` builds them ahead of the tests, by default all, and prints their folders.
  */
 
 import { execFileSync, spawnSync } from "node:child_process";
@@ -15,13 +15,8 @@ const cache = join(root, "node_modules/.cache/quorate-releases");
 const launchers = "packages/cli/bin";
 const buildMsMax = 600_000;
 
-/** The commits of the releases that tests run. */
-export const commits = {
-  "0.8.0": "b15e442c",
-  "0.7.0": "a444b5a4",
-  "0.6.0": "202f1600",
-  "0.3.0": "557648e",
-} as const;
+/** The commits of the releases that tests run: the last one, and the newest whose members this checkout rejects. */
+export const commits = { "0.8.0": "b15e442c", "0.7.0": "a444b5a4" } as const;
 
 /** The last release, which is the only one that can share a cluster with this checkout. */
 export const release: string = commits["0.8.0"];

@@ -1,8 +1,8 @@
-/** The deliberate breaks of 0.7.0's manual. README.md explains how to add one. */
+/** The deliberate breaks of 0.8.0's manual. README.md explains how to add one. */
 
 /** A snippet or example that works only after an upgrade step. */
 export type Break = {
-  /** A `ts` block of 0.7.0, counted from 1, such as `docs/embedding.md#2`, or a whole file, such as `examples/counter/single.ts`. */
+  /** A `ts` block of 0.8.0, counted from 1, such as `docs/embedding.md#2`, or a whole file, such as `examples/counter/single.ts`. */
   readonly name: string;
   /** The upgrade step. CHANGELOG.md must contain this text. */
   readonly step: string;
@@ -15,19 +15,4 @@ export type Break = {
   readonly error: RegExp | null;
 };
 
-const newColumns = "Read `-w json` in scripts that parse `quorate holders` or `quorate schedule list`.";
-
-export const breaks: readonly Break[] = [
-  {
-    name: "docs/tutorial.md",
-    step: newColumns,
-    edit: { from: "WAITING  LEASE", to: "WAITING  SINCE  LEASE" },
-    error: /WAITING \+LEASE/,
-  },
-  {
-    name: "docs/tutorial.md",
-    step: newColumns,
-    edit: { from: "STATUS     DETAIL", to: "STATUS     DURATION  DETAIL" },
-    error: /STATUS \+DETAIL/,
-  },
-];
+export const breaks: readonly Break[] = [];

@@ -1,5 +1,5 @@
 /**
- * The snippets and examples of 0.7.0's manual compile and run with the packed package of this checkout. The tests are part of
+ * The snippets and examples of 0.8.0's manual compile and run with the packed package of this checkout. The tests are part of
  * tests/packaging/manuals.test.ts, because the tutorial has fixed ports.
  */
 
@@ -41,7 +41,7 @@ export function describeReleasedManual(
     await install(folder);
     // An upgraded project need not have this optional package.
     rmSync(join(folder, "node_modules/esbuild"), { force: true });
-    for (const library of ["fastify", "@verrou"])
+    for (const library of ["fastify", "@verrou", "ws"])
       symlinkSync(join(root, "node_modules", library), join(folder, "node_modules", library));
     extractCommit(release, folder, ["*.md", "examples"]);
     for (const one of applied) applyEdit(folder, one);
@@ -55,7 +55,7 @@ export function describeReleasedManual(
   const compile = (manual: Manual): Promise<string> =>
     compileSnippets(manual, manual.snippets, manual.folder);
 
-  describe("the manual of 0.7.0", () => {
+  describe("the manual of 0.8.0", () => {
     let manual: Manual;
     before(async () => {
       manual = await openManual("manual", breaks);

@@ -1,6 +1,7 @@
-/** Runs the programs of 0.7.0's manual, as its pages describe. */
+/** Runs the programs of 0.8.0's manual, as its pages describe. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
@@ -101,7 +102,7 @@ async function startReplicas(manual: Manual, context: TestContext, example: stri
   const replicas = httpPorts.map((port, at) =>
     start(manual, context, [`examples/${example}/app.ts`, ...(count > 1 ? [] : ["--alone"])], {
       // A replica without a data directory keeps its data in TMPDIR.
-      ...{ PORT: `${port}`, TMPDIR: folder },
+      ...{ PORT: `${port}`, TMPDIR: folder, DATABASE: join(folder, "chat.db") },
       ...(count > 1 && { PEERS, PEER_PORT: `${peerPorts[at]}`, SECRET: "a secret for this trial" }),
       ...(count > 1 && { DATA_DIR: join(folder, "quorate-data", `${at}`) }),
     }),
@@ -254,6 +255,7 @@ export const runs: readonly Run[] = [
         await simulate("right.ts --plugin examples/simulated-machine/plugin.ts --seed 5", 0),
         /all passed/,
       );
+      assert.match(await simulate("lottery.ts --host cluster --seed 1", 0), /all passed/);
       assert.match(await simulate("raffle.ts --seed 2", violation), /\bD1\b/);
       // The faults of a seed can change between releases, and this machine fails only after a restore.
       assert.match(await simulate("forgetful.ts --seeds 3..6 --jobs 1", violation), /\bD2\b/);
@@ -307,6 +309,47 @@ export const runs: readonly Run[] = [
         await untilResponse(replicas, "PUT", `${url}/order-1`, /^\{"seat":1\}/, "Ada");
       await untilResponse(replicas, "PUT", `${three}/order-2`, /^\{"seat":2\}/, "Bob");
       await untilResponse(replicas, "GET", `${one}`, /"Ada".*"Bob"/);
+    },
+  },
+  {
+    title: "examples/chat-room relays a message to a socket on another replica",
+    covers: under("examples/chat-room/"),
+    async run(manual, context) {
+      const { httpPorts } = await startReplicas(manual, context, "chat-room", 3);
+      const sockets = httpPorts.map((port) => new WebSocket(`ws://127.0.0.1:${port}/lobby`));
+      const messages = sockets.map(
+        async (socket) => ((await once(socket, "message")) as [MessageEvent])[0].data,
+      );
+      await Promise.all(sockets.map((socket) => once(socket, "open")));
+      sockets[0]?.send("hello");
+      assert.deepEqual(await Promise.all(messages), ["1: hello", "1: hello", "1: hello"]);
+      for (const socket of sockets) socket.close();
+    },
+  },
+  {
+    title: "examples/poller polls a tenant that is added",
+    covers: under("examples/poller/"),
+    async run(manual, context) {
+      const { replicas, httpPorts } = await startReplicas(manual, context, "poller", 3);
+      const [one, other] = httpPorts.map((port) => `http://127.0.0.1:${port}`);
+      await untilResponse(replicas, "PUT", `${one}/tenant-1`, /^$/);
+      await untilResponse(replicas, "GET", `${other}`, /^\{"tenant-1":"127\.0\.0\.1:\d+"\}/);
+      await Promise.any(replicas.map((replica) => replica.line("polling tenant-1")));
+    },
+  },
+  {
+    title: "examples/shop mails the receipt of a paid order",
+    covers: under("examples/shop/"),
+    async run(manual, context) {
+      const { replicas, httpPorts } = await startReplicas(manual, context, "shop", 1);
+      const orders = `http://127.0.0.1:${httpPorts[0]}/orders`;
+      for (const [path, body] of [
+        ["1", "ada@example.org"],
+        ["1/payment", null],
+      ] as const)
+        assert.equal((await fetch(`${orders}/${path}`, { method: "PUT", body })).status, 200);
+      await untilResponse(replicas, "GET", orders, /"paid"/);
+      await replicas[0]?.line("mail to ada@example.org");
     },
   },
   {
