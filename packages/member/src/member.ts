@@ -175,19 +175,6 @@ export class Member<Result> {
     this.engine.proposals.resolver = resolver;
   }
 
-  /**
-   * Lets this member receive other members' writes up to a heartbeat late while `hasWatchers` returns false. Call {@link endLag}
-   * when that changes to true. @internal
-   */
-  allowLag(hasWatchers: () => boolean): void {
-    this.engine.lagConsent.hasWatchers = hasWatchers;
-  }
-
-  /** Brings this follower up to date at once, or all followers of this leader. @internal */
-  endLag(): void {
-    this.engine.endLag();
-  }
-
   /** The fence is checked again at the end, because the process may have been paused in between. */
   private fenced<Value>(call: () => Promise<Value>): () => Promise<Value> {
     const { engine } = this;
@@ -252,11 +239,6 @@ export class Member<Result> {
       : untilAborted(() => this.beginRead(consistency, query, timeoutMs), signal);
   }
 
-  /** Waits and fails as a stale read does, but the member may go on lagging; see {@link allowLag}. @internal */
-  async untilRecovered(): Promise<void> {
-    await this.engine.read(() => undefined, "stale");
-  }
-
   /** Not an async function, whose promise would follow the read's by three more microtasks. */
   private beginRead<Value>(consistency: Consistency, query: () => Value, timeoutMs?: number): Promise<Value> {
     const { engine } = this;
@@ -264,7 +246,6 @@ export class Member<Result> {
       engine.checkFence();
       return query();
     };
-    engine.lagConsent.withhold();
     try {
       return engine.read(
         engine.fence === null || consistency === "stale" ? query : fenced,

@@ -20,7 +20,7 @@ function leader(voters = [1, 2, 3], learners: number[] = []) {
   const time = new TestClock();
   const sent: Message[] = [];
   const config = { voters, votersOutgoing: [] as number[], learners, learnersNext: [], autoLeave: false };
-  const batcher = new AppendBatcher(time, { config, status: () => ({ transferee: 0 }) }, 1000, (due) => {
+  const batcher = new AppendBatcher(time, { config }, 1000, (due) => {
     sent.push(...due);
     for (const { to, index, entries } of due)
       if (live.has(to)) batcher.noteMessage(acknowledgement(to, index + entries.length));

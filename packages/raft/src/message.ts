@@ -11,7 +11,7 @@
  * | MsgVote / MsgVoteResp | candidate to voter and back: RequestVote | |
  * | MsgPreVote / MsgPreVoteResp | the same, without raising terms | thesis §9.6 |
  * | MsgSnap | leader to a follower whose next entry is compacted: InstallSnapshot | one message; the transport streams it |
- * | MsgHeartbeat / MsgHeartbeatResp | leader to all and back | apart from MsgApp, so that it stays small; carries ReadIndex rounds. A follower that ends a rest sends a response unasked. The `index` of a response is free for the application |
+ * | MsgHeartbeat / MsgHeartbeatResp | leader to all and back | apart from MsgApp, so that it stays small; carries ReadIndex rounds. A follower that ends a rest sends a response unasked |
  * | MsgUnreachable, MsgSnapStatus | the transport to its own leader: a send failed; a snapshot arrived or failed | |
  * | MsgCheckQuorum | a leader to itself: still heard by a quorum? | thesis §6.2 |
  * | MsgTransferLeader / MsgTimeoutNow | request a leadership transfer; the leader instructs its successor to campaign | thesis §3.10 |

@@ -231,7 +231,7 @@ export class LeaseCalls {
   ): Promise<Value | null> {
     const { member } = this.deps;
     // Fails immediately if this member is stopped, removed or isolated.
-    await member.untilRecovered();
+    await member.read(() => undefined, { consistency: "stale" });
     const isHere = member.isLeader;
     try {
       if (isHere) return await here();

@@ -176,7 +176,6 @@ export class StoreMember {
     );
     this.spaceQueue = new SpaceQueue(member.spaceGate, store, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
-    member.allowLag(() => this.pump.hasWatches);
     this.lessor = new Lessor({
       member,
       store,
@@ -591,13 +590,7 @@ export class StoreMember {
    * returns null, or schedule another poll yourself. Returns null if the range is empty.
    */
   watch(request: WatchRequest, onReady: () => void, owner: WatchOwner = "client"): OpenWatch | null {
-    const { member } = this;
-    const announce = (): void => {
-      if (member.isLeader) member.endLag();
-      onReady();
-    };
-    const open = this.pump.watch(request, owner === "settings" ? announce : onReady, owner);
-    if (owner !== "settings" && !member.isLeader) member.endLag();
+    const open = this.pump.watch(request, onReady, owner);
     return open !== null && owner === "client" ? (this.archiveGate?.watch(open, onReady) ?? open) : open;
   }
 
@@ -771,9 +764,6 @@ export class StoreMember {
     this.compactor.note(event);
     if (event.kind === "start-recorded" || event.kind === "restored")
       this.deps.clock.defer(() => this.noteLeadership());
-    // A follower checks the permissions of its serializable reads by itself.
-    if ((event.kind === "auth-changed" || event.kind === "auth-token-ended") && this.member.isLeader)
-      this.deps.clock.defer(() => this.member.endLag());
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "restored") this.archiveGate?.noteRestored();
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);

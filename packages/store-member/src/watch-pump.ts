@@ -22,11 +22,8 @@ export type OpenWatch = {
   cancel(): void;
 };
 
-/**
- * Whose watch it is. The server's own, such as the registry's, do not count in status and metrics. Nor do those of `settings`, which every
- * member has, and whose keys seldom change: they let their member lag, because the leader's watch ends the lag at each change.
- */
-export type WatchOwner = "client" | "server" | "settings";
+/** Whose watch it is. The server's own, such as the registry's, do not count in status and metrics. */
+export type WatchOwner = "client" | "server";
 
 /** The synced watchers, and the lagging ones, whose owners are notified in one iteration. */
 const notifiedMax = 256;
@@ -40,7 +37,6 @@ export class WatchPump {
   private readonly pause: BulkPause;
   private readonly owners = new Map<Watcher, () => void>();
   private readonly ofClients = new Set<Watcher>();
-  private readonly ofSettings = new Set<Watcher>();
   private isScheduled = false;
   /** Whether a pause has ended since the last catch-up step. */
   private isStepDue = false;
@@ -58,11 +54,6 @@ export class WatchPump {
     return this.ofClients.size;
   }
 
-  /** Whether any watch is open, except those of settings. */
-  get hasWatches(): boolean {
-    return this.owners.size > this.ofSettings.size;
-  }
-
   /** Records that the hub has events to deliver or history to read. */
   noteReady(): void {
     if (this.isScheduled || this.isStopped) return;
@@ -78,11 +69,9 @@ export class WatchPump {
     const { watcher } = begun;
     this.owners.set(watcher, onReady);
     if (owner === "client") this.ofClients.add(watcher);
-    else if (owner === "settings") this.ofSettings.add(watcher);
     const cancel = (): void => {
       this.owners.delete(watcher);
       this.ofClients.delete(watcher);
-      this.ofSettings.delete(watcher);
       watches.cancel(watcher);
     };
     return {
@@ -111,7 +100,6 @@ export class WatchPump {
     for (const watcher of this.owners.keys()) this.store.watches.cancel(watcher);
     this.owners.clear();
     this.ofClients.clear();
-    this.ofSettings.clear();
   }
 
   private readonly turn = (): void => {

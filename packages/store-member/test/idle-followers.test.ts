@@ -1,166 +1,108 @@
-/** Followers on which nobody waits receive writes with the next heartbeat. All times are virtual, and a message takes 1 ms. */
+/** A follower on which nobody waits stays up to date. All times are virtual: a message takes 1 ms, and heartbeats are 50 ms apart. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { MessageType, makeMessage } from "@quorate/raft";
+import { type Command, PermissionType } from "@quorate/store";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf } from "@quorate/testkit/text";
 
-const watchOf = (key: string) => ({
-  key: bytesOf(key),
-  rangeEnd: bytesOf(""),
-  startRevision: 0,
-  prevKv: false,
-  noPut: false,
-  noDelete: false,
-});
-
-/** Returns a cluster just after a write at the leader, which `spare` has not received. */
-async function lagging() {
-  const all = await StoreCluster.started();
+/** Returns a cluster in the middle of a series of writes at the leader, 10 ms apart. */
+async function writing(all = new StoreCluster()) {
   const { cluster } = all;
+  cluster.startAll();
+  await cluster.ready();
   const lead = await cluster.leader();
-  const put = (host = lead) => all.put(all.on(host), "key", "value");
-  const isBehind = ({ running }: VirtualHost) => running.counters.lastIndex < lead.running.counters.lastIndex;
-  await cluster.advance(1000);
-  for (let count = 0; count < 30; count++) {
+  const put = async (): Promise<number> => {
     await cluster.advance(10);
-    await put();
-  }
-  const spare = cluster.followers().find(isBehind) ?? assert.fail("both followers have the entry");
-  const needed = cluster.followers().find((host) => host !== spare) ?? assert.fail();
-  const timed = async (work: () => Promise<unknown>): Promise<number> => {
-    const fromMs = all.nowMs;
-    await work();
-    return all.nowMs - fromMs;
+    return all.put(all.on(lead), "key", "value");
   };
-  return { all, cluster, lead, spare, needed, put, isBehind, timed };
+  await cluster.advance(1000);
+  for (let count = 0; count < 30; count++) await put();
+  return { all, cluster, lead, put };
 }
 
-test("an idle follower has applied a write after a heartbeat", async () => {
-  const { all, cluster, lead, spare, needed } = await lagging();
-  await cluster.advance(60);
-  for (const host of [spare, needed]) assert.equal(all.on(host).store.revision, all.on(lead).store.revision);
-});
-
-test("a write after a pause reaches every follower at once", async () => {
-  const { all, cluster, lead, spare, put } = await lagging();
-  for (let count = 0; count < 5; count++) {
-    await cluster.advance(57);
-    await put();
+test("idle followers apply each write of a series without waiting for a heartbeat", async () => {
+  const { all, cluster, put } = await writing();
+  for (let count = 0; count < 20; count++) {
+    const revision = await put();
     await cluster.advance(4);
-    assert.equal(all.on(spare).store.revision, all.on(lead).store.revision);
+    for (const host of cluster.followers()) assert.equal(all.on(host).store.revision, revision);
   }
 });
 
-test("a watch of settings lets its member lag, but not behind a change of its keys", async () => {
-  const { all, cluster, lead, spare, put, isBehind } = await lagging();
-  for (const host of cluster.up()) {
-    const watch = all.on(host).watch(watchOf("mode"), () => void watch?.poll(), "settings");
-  }
-  for (let count = 0; count < 5; count++) {
-    const revision = await all.put(all.on(lead), "mode", `${count}`);
-    await cluster.advance(4);
-    assert.equal(all.on(spare).store.revision, revision);
-  }
-  await put();
-  assert.ok(cluster.followers().some(isBehind));
-});
-
-test("a follower's write reaches no other follower, and is not delayed", async () => {
-  const { cluster, spare, needed, put, timed } = await lagging();
-  let appends = 0;
-  cluster.onEnvelope = ({ to, lane }) => void (appends += Number(to === needed.id && lane === "bulk"));
-  const fromMs = cluster.clock.now();
-  for (let count = 0; count < 30; count++) assert.ok((await timed(() => put(spare))) < 8);
-  assert.ok(appends <= (cluster.clock.now() - fromMs) / 50 + 2, `${appends} appends`);
-});
-
-test("a linearizable read at a lagging follower does not wait for a heartbeat", async () => {
-  const { all, lead, spare, timed } = await lagging();
-  assert.ok((await timed(() => all.run(all.on(spare).confirm()))) < 8);
-  assert.equal(all.on(spare).store.revision, all.on(lead).store.revision);
-});
-
-test("a watch ends the lag at once, and for as long as it is open", async () => {
-  const { all, cluster, lead, spare, put } = await lagging();
-  all.on(spare).watch(watchOf("key"), () => undefined);
-  for (let count = 0; count < 40; count++) {
-    await cluster.advance(4);
-    assert.equal(all.on(spare).store.revision, all.on(lead).store.revision);
-    await cluster.advance(13);
-    await put();
-  }
-});
-
-test("a follower that serves serializable reads does not lag", async () => {
-  const { all, cluster, lead, spare, put } = await lagging();
-  await all.get(all.on(spare), "key", "serializable");
-  for (let count = 0; count < 6; count++) {
+test("idle followers apply a stream of writes without waiting for a heartbeat", async () => {
+  const { all, cluster, lead } = await writing();
+  for (let round = 0; round < 5; round++) {
+    for (let count = 0; count < 40 + round; count++) await all.put(all.on(lead), "key", "value");
     await cluster.advance(10);
-    await put();
-  }
-  for (let count = 0; count < 40; count++) {
-    await put();
-    await cluster.advance(4);
-    assert.equal(all.on(spare).store.revision, all.on(lead).store.revision);
-    await all.get(all.on(spare), "key", "serializable");
-    await cluster.advance(13);
+    for (const host of cluster.followers())
+      assert.equal(all.on(host).store.revision, all.on(lead).store.revision);
   }
 });
 
-test("a follower that renews leases, as its locks do, still lags", async () => {
-  const { all, cluster, spare, put, isBehind } = await lagging();
-  for (let count = 0; count < 10; count++) {
-    await all.run(all.on(spare).renewLeases([1n], {}));
-    await cluster.advance(10);
-    await put();
+test("a new watch at an idle follower does not begin with earlier writes of a series", async () => {
+  const { all, cluster, put } = await writing();
+  await cluster.advance(4);
+  const range = { key: bytesOf("key"), rangeEnd: bytesOf("") };
+  const request = { ...range, startRevision: 0, prevKv: false, noPut: false, noDelete: false };
+  const watches = cluster.followers().map((host) => all.on(host).watch(request, () => undefined));
+  const revision = await put();
+  await cluster.advance(4);
+  for (const watch of watches) {
+    const batch = watch?.poll();
+    assert.ok(batch?.kind === "events");
+    assert.deepEqual(
+      batch.groups.map((group) => group.revision),
+      [revision],
+    );
   }
-  let behind = 0;
-  for (let count = 0; count < 10; count++) {
-    await cluster.advance(3);
-    await put();
-    behind += Number(isBehind(spare));
-  }
-  assert.ok(behind >= 8, `it was behind after ${behind} of 10 writes`);
 });
 
-test("a change of permissions reaches a lagging follower at once", async () => {
-  const { all, cluster, lead, spare, put } = await lagging();
+test("a revoked permission reaches idle followers at once during a series of writes", async () => {
+  const { all, cluster, lead, put } = await writing();
+  const execute = async (command: Command) => responseOf(await all.run(all.on(lead).execute(command)));
+  const range = { key: bytesOf("key"), rangeEnd: bytesOf("") };
+  const permission = { type: PermissionType.read, ...range };
+  await execute({ kind: "auth-role-add", name: "reader" });
   for (let count = 0; count < 5; count++) {
+    await execute({ kind: "auth-role-grant-permission", name: "reader", permission });
     await put();
-    await all.run(all.on(lead).execute({ kind: "auth-role-add", name: `role-${count}` }));
+    await cluster.advance(10);
+    await execute({ kind: "auth-role-revoke-permission", name: "reader", ...range });
     await cluster.advance(4);
-    assert.equal(spare.running.appliedIndex, lead.running.appliedIndex);
+    for (const { running } of cluster.followers())
+      assert.equal(running.appliedIndex, lead.running.appliedIndex);
   }
 });
 
-for (const fault of ["paused", "slow"])
-  test(`a ${fault} follower of the quorum delays one write, by less than a heartbeat`, async () => {
-    const { cluster, needed, put, timed } = await lagging();
-    await cluster.advance(10);
-    const usualMs = await timed(put);
-    if (fault === "paused") needed.pause();
-    else cluster.delayMs = ({ from }) => (from === needed.id ? 20 : 1);
-    assert.ok((await timed(put)) <= usualMs + 6);
-    for (let count = 0; count < 10; count++) {
-      await cluster.advance(30);
-      assert.ok((await timed(put)) <= usualMs + 1);
-    }
-  });
-
-test("a leadership transfer to a lagging follower does not wait for a heartbeat", async () => {
-  const { all, cluster, lead, spare } = await lagging();
-  const done = lead.running.stepDown({ to: spare.id, force: true });
-  await cluster.advance(8);
-  assert.ok(spare.running.isLeader);
-  await all.run(done);
-});
-
-test("a write that one follower lacks survives the leader's crash", async () => {
-  const { all, cluster, lead, spare } = await lagging();
-  const { revision } = all.on(lead).store;
-  lead.crash();
-  await cluster.leader(lead);
-  assert.equal(await all.run(all.on(spare).confirm()), revision);
+// A member of 0.8.0 sets `index` to 1 in a heartbeat response if its leader may hold entries back until the next heartbeat.
+test("a leader ignores the consent to a lag of 0.8.0, and no follower gives it", async () => {
+  const all = new StoreCluster();
+  const givenIndexes = new Set<number>();
+  for (const host of all.cluster.hosts.values()) {
+    const { program } = host;
+    host.program = (settings, seams) => {
+      const { transport } = seams;
+      const send = transport.send.bind(transport);
+      transport.send = (messages) =>
+        send(
+          messages.map((message) => {
+            if (message.type !== MessageType.MsgHeartbeatResp) return message;
+            givenIndexes.add(message.index);
+            return makeMessage(message.type, { ...message, index: 1 });
+          }),
+        );
+      return program(settings, seams);
+    };
+  }
+  const { cluster, lead, put } = await writing(all);
+  for (let count = 0; count < 20; count++) {
+    const revision = await put();
+    await cluster.advance(4);
+    for (const host of cluster.followers()) assert.equal(all.on(host).store.revision, revision);
+  }
+  for (const host of cluster.up()) assert.equal(await all.get(all.on(host), "key"), "value");
+  assert.ok(lead.running.isLeader);
+  assert.deepEqual([...givenIndexes], [0]);
 });

@@ -44,7 +44,6 @@ import { SpaceGate } from "./disk-space/space-gate.ts";
 import { VolumeMonitor } from "./disk-space/volume-monitor.ts";
 import { HeartbeatWatch } from "./heartbeat-watch.ts";
 import { IncarnationGuard } from "./incarnation-guard.ts";
-import { LagConsent } from "./lag-consent.ts";
 import { LeadershipWatch } from "./leadership-watch.ts";
 import type { LinkErrors } from "./link-errors.ts";
 import { LogWriter, type WriteReport } from "./log-writer.ts";
@@ -106,7 +105,6 @@ export class Engine implements LoopContext {
   readonly spaceGate: SpaceGate;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
-  readonly lagConsent: LagConsent;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
   private readonly appendThrottle: AppendThrottle;
@@ -169,7 +167,6 @@ export class Engine implements LoopContext {
     this.batcher = new AppendBatcher(clock, this.node, deps.limits.messageBytesMax, (messages) =>
       this.transport.send(messages),
     );
-    this.lagConsent = new LagConsent(clock, this.node);
     this.conditions = new Conditions(this, {
       refuse: (error) => this.refuseWaiting(error),
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, deps.limits.requestTimeoutMs),
@@ -326,13 +323,6 @@ export class Engine implements LoopContext {
     });
   }
 
-  /** Brings this follower up to date at once, or all followers of this leader. */
-  endLag(): void {
-    if (!this.isRunning) return;
-    if (this.node.role === Role.leader) this.batcher.endLag();
-    else this.send(this.lagConsent.withdraw());
-  }
-
   /** Rejects the calls that wait for a leader, because there is no quorum. */
   private refuseWaiting(error: MemberError): void {
     this.proposals.refuseWaiting(error);
@@ -435,7 +425,7 @@ export class Engine implements LoopContext {
     if (this.tracer !== null) this.tracer.send(messages);
     const marked = this.incarnationGuard.mark(messages, this.transport.deliversClusterIncarnation === true);
     this.heartbeats.note(messages, this.now);
-    this.batcher.send(this.lagConsent.mark(marked));
+    this.batcher.send(marked);
   }
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {

@@ -133,12 +133,8 @@ export class ConsistentNamespaces {
 
   constructor(deps: ConsistentNamespacesDeps) {
     this.deps = deps;
-    this.settings = new KeyMirror(
-      deps.storeMember,
-      deps.clock,
-      namespacesPrefix,
-      (key, kv) => this.noteMode(key.slice(namespacesPrefix.length), kv),
-      "settings",
+    this.settings = new KeyMirror(deps.storeMember, deps.clock, namespacesPrefix, (key, kv) =>
+      this.noteMode(key.slice(namespacesPrefix.length), kv),
     );
   }
 

@@ -26,25 +26,17 @@ export class KeyMirror {
   private readonly clock: MemberClock;
   private readonly prefix: Uint8Array;
   private readonly listener: KeyListener;
-  private readonly owner: "server" | "settings";
   private readonly known = new Set<string>();
   private watch: OpenWatch | null = null;
   private loadedRevision = 0;
   private isStopped = false;
 
   /** Reports the first page of keys before it returns. Keys must be text. */
-  constructor(
-    storeMember: StoreMember,
-    clock: MemberClock,
-    prefix: string,
-    listener: KeyListener,
-    owner: "server" | "settings" = "server",
-  ) {
+  constructor(storeMember: StoreMember, clock: MemberClock, prefix: string, listener: KeyListener) {
     this.storeMember = storeMember;
     this.clock = clock;
     this.prefix = Buffer.from(prefix);
     this.listener = listener;
-    this.owner = owner;
     void this.load();
   }
 
@@ -102,7 +94,7 @@ export class KeyMirror {
     for (const key of missing) this.take(key, null);
     const request = { ...range, startRevision: revision + 1, prevKv: false, noPut: false, noDelete: false };
     this.loadedRevision = revision;
-    this.watch = this.storeMember.watch(request, () => this.poll(), this.owner);
+    this.watch = this.storeMember.watch(request, () => this.poll(), "server");
     this.poll();
     return true;
   }
