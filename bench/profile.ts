@@ -10,7 +10,7 @@ import { startTable } from "./table.ts";
 const sampleMicros = 200;
 
 /** A function's own time, without its callees', as a share of the time that was not idle. */
-export type SelfTime = { readonly name: string; readonly place: string; readonly percent: number };
+type SelfTime = { readonly name: string; readonly place: string; readonly percent: number };
 
 /** Starts the profiler. The returned function stops it and writes the profile for a viewer. */
 export async function startProfile(): Promise<(file: string) => Promise<readonly SelfTime[]>> {

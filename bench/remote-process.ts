@@ -3,6 +3,9 @@
 import { fileURLToPath } from "node:url";
 import { Subprocess } from "@quorate/testkit";
 
+/** Where a replica's process runs, among the others. */
+export type Place = { readonly ports: readonly number[]; readonly port: number; readonly dataDir: string };
+
 type Functions = Readonly<Record<string, (...args: never[]) => unknown>>;
 type Reply = { readonly id: number; readonly result?: unknown; readonly error?: string };
 

@@ -1,5 +1,5 @@
 /**
- * Tables and bars on a terminal.
+ * Tables on a terminal.
  */
 
 import { styleText } from "node:util";
@@ -29,25 +29,4 @@ export function formatCount(value: number): string {
 export function formatNumber(value: number): string {
   if (value >= 100) return value.toFixed(0);
   return value >= 10 ? value.toFixed(1) : value.toFixed(2);
-}
-
-const barWidth = 50;
-
-/** How many of `values` fall into each bucket of `bucketSize`, from 0 to the largest, as lines with bars. */
-export function textHistogram(values: readonly number[], bucketSize: number, unit: string): string {
-  const counts: number[] = [];
-  for (const value of values) {
-    const bucket = Math.floor(value / bucketSize);
-    while (counts.length <= bucket) counts.push(0);
-    counts[bucket] = (counts[bucket] as number) + 1;
-  }
-  const largest = Math.max(...counts);
-  const lines = counts.map((count, bucket) => {
-    const from = String(bucket * bucketSize).padStart(5);
-    const to = String((bucket + 1) * bucketSize).padStart(5);
-    const bar = "█".repeat(Math.ceil((count / largest) * Math.min(barWidth, largest)));
-    return `${from} –${to} ${unit}  ${String(count).padStart(3)}  ${bar}`.trimEnd();
-  });
-  const first = counts.findIndex((count) => count > 0);
-  return lines.slice(Math.max(0, first)).join("\n");
 }

@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { type Client, connect, op } from "@quorate/client";
 import { median } from "@quorate/foundation";
 import { startCpuTimer } from "../etcd/cpu-time.ts";
-import { installPackage, runNode, type SingleMember, serve } from "../start/programs.ts";
 import { callMany } from "./load.ts";
+import { installPackage, runNode, type SingleMember, serve } from "./programs.ts";
 import type { Sample } from "./report.ts";
 
 /** One build as npm would install it in `folder`, with a member of it and a client of that. */

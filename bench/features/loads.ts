@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type * as ClientPackage from "@quorate/client";
 import { until } from "@quorate/testkit";
-import { defineStock, fillStock, type Stock } from "../machine/stock.ts";
 import { callMany, itemOf, type Load, type Plan, type Trial } from "./load.ts";
+import { defineStock, fillStock, type Stock } from "./stock.ts";
 import type { Build, Entry, Features } from "./systems.ts";
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);

@@ -14,9 +14,9 @@ import type * as Discovery from "@quorate/discovery";
 import { freePorts, until } from "@quorate/testkit";
 import { decode, encode } from "dns-packet";
 import { startCpuTimer } from "../etcd/cpu-time.ts";
-import { runNode, serve } from "../start/programs.ts";
 import type { Installation, Measure } from "./commands.ts";
 import { callMany } from "./load.ts";
+import { runNode, serve } from "./programs.ts";
 
 const instances = 200;
 

@@ -5,8 +5,7 @@
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type * as Quorate from "@quorate/quorate";
-import type { Place } from "../machine/replica.ts";
-import { serveCalls } from "../remote-process.ts";
+import { type Place, serveCalls } from "../remote-process.ts";
 
 export type Calls = typeof calls;
 

@@ -7,8 +7,7 @@ import { join as joinPath } from "node:path";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { join } from "@quorate/quorate";
 import { until } from "@quorate/testkit";
-import type { Place } from "../machine/replica.ts";
-import { serveCalls } from "../remote-process.ts";
+import { type Place, serveCalls } from "../remote-process.ts";
 import type { ThreadReport } from "./probed-thread.ts";
 
 export type Calls = typeof calls;

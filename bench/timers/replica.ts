@@ -5,8 +5,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import type * as Quorate from "@quorate/quorate";
-import type { Place } from "../machine/replica.ts";
-import { serveCalls } from "../remote-process.ts";
+import { type Place, serveCalls } from "../remote-process.ts";
 
 export type Calls = typeof calls;
 

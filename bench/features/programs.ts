@@ -7,7 +7,7 @@ import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts, Subprocess } from "@quorate/testkit";
 
-export const launcher = "packages/cli/bin/quorate.js";
+const launcher = "packages/cli/bin/quorate.js";
 
 /** Copies what npm would install from a built checkout into the new folder `installed`, and returns its launcher. */
 export function installPackage(checkout: string, installed: string): string {
