@@ -33,7 +33,7 @@ async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> 
   return cluster.clock.until(() => host.member !== null, 2000);
 }
 
-test("a bootstrap response has the bytes that release 0.7.0 reads, and a shorter one is malformed", () => {
+test("a bootstrap response has the bytes that release 0.8.0 reads, and a shorter one is malformed", () => {
   const response = {
     isKnown: false,
     stage: "born",
