@@ -163,7 +163,6 @@ async function runRound(entries: readonly string[], scratch: string, size: numbe
   await measureLoad(sides, "free lock, warm", { call: "lock", callers: 1, each: 600 });
   await measureLoad(sides, "the first locks with work", { call: "work", callers: 1, each: 150 });
   await measureLoad(sides, "withLock with work", { call: "work", callers: 1, each: 150 });
-  // A semaphore of one is a mutex, and earlier releases have it too.
   await measureLoad(sides, "the first mutexes with work", { call: "mutex", callers: 1, each: 150 });
   await measureLoad(sides, "mutex with work", { call: "mutex", callers: 1, each: 150 });
   await measureLoad(sides, "locks from 50 callers", { call: "lock", callers: 50, each: 150 * size });

@@ -12,7 +12,7 @@ import type * as ClientPackage from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { callMany, itemOf, type Load, type Plan, type Trial } from "./load.ts";
 import { defineStock, fillStock, type Stock } from "./stock.ts";
-import type { Build, Entry, Features } from "./systems.ts";
+import type { Build, Entry } from "./systems.ts";
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
@@ -142,14 +142,9 @@ const syncLargeMap: Load["prepare"] = async ({ build }, plan) => {
 
 type Sharing = { readonly shares?: true };
 
-/** The option came with the release that added shards. */
-const lacks = ({ build }: Features, { shares }: Sharing): boolean =>
-  shares === true && build !== null && typeof build.client.shards !== "function";
-
 /** No user comes near the limit, so each call must be allowed. */
 function rateLimit(limit: number, userOf = itemOf, sharing: Sharing = {}): Load["prepare"] {
   return async (features, { name, items }) => {
-    if (lacks(features, sharing)) return null;
     const consume = await features.rateLimit(name, { limit, windowMs: 6 * 3_600_000, ...sharing });
     return {
       call: (index) => consume(`account:${userOf(index, items)}`),
@@ -165,7 +160,6 @@ type Express = RequestListener & {
 
 function serveExpress(sharing: Sharing): Load["prepare"] {
   return async (features, { name, port }) => {
-    if (lacks(features, sharing)) return null;
     const store = features.createStore(name, sharing);
     const load = createRequire(import.meta.url);
     const { rateLimit: middleware } = load("express-rate-limit") as {
@@ -223,10 +217,9 @@ const fireSchedules: Load["prepare"] = async (features, { name, calls }) => {
 type OpenStock = (
   build: Build,
   plan: Plan,
-) => Promise<{ readonly stock: Stock; readonly close: () => unknown } | null>;
+) => Promise<{ readonly stock: Stock; readonly close: () => unknown }>;
 
 const sharedStock: OpenStock = async ({ client, root }, { name }) => {
-  if (typeof client.machine !== "function") return null;
   const stock = await client.machine(name, defineStock(root.defineMachine));
   return { stock, close: () => stock.close() };
 };
@@ -250,9 +243,7 @@ const totalOf = (stock: Stock): Promise<number> =>
   });
 
 const proposeCommands: Load["prepare"] = async ({ build }, plan) => {
-  const opened = await sharedStock(build as Build, plan);
-  if (opened === null) return null;
-  const { stock, close } = opened;
+  const { stock, close } = await sharedStock(build as Build, plan);
   if (plan.replica === 0) await fillStock(stock, plan.items);
   return {
     call: (index) => stock.propose("add", { id: itemOf(index, plan.items), count: 2 }),
@@ -262,11 +253,9 @@ const proposeCommands: Load["prepare"] = async ({ build }, plan) => {
 };
 
 function readAllRecords(open: OpenStock): Load["prepare"] {
-  return async ({ build }, plan): Promise<Trial | null> => {
+  return async ({ build }, plan): Promise<Trial> => {
     if (plan.replica > 0) return { check: () => undefined };
-    const opened = await open(build as Build, plan);
-    if (opened === null) return null;
-    const { stock, close } = opened;
+    const { stock, close } = await open(build as Build, plan);
     await fillStock(stock, plan.items);
     for (const id of [0, plan.items - 1]) await stock.propose("add", { id, count: 4 });
     return {

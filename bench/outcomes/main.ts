@@ -1,7 +1,7 @@
 /**
  * The CPU time of a command with and without the comparison of outcomes: `npm run bench -- outcomes`.
  *
- * Two clusters of three members run in this process, and take turns. The members of one never log a mark, as beside a member of 0.7.0.
+ * Two clusters of three members run in this process, and take turns. The members of one never log a mark.
  */
 
 import { createReadStream, createWriteStream, mkdtempSync, rmSync } from "node:fs";
