@@ -252,7 +252,7 @@ tests:
     input_series:
       - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="a"}', values: "1x40" }
       - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="b"}', values: "0x40" }
-      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="seats",problem="stopped-diverged",replica="x"}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="seats",problem="stopped-wrong-version",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="b",machine="repaired",problem="stopped-other",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="orders",problem="near-limit",replica=""}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="stuck",problem="holds-version-back",replica="x"}', values: "1x40" }

@@ -295,9 +295,9 @@ groups:
           description: "No process declares these shards, or the planned one cannot take them. `quorate shards NAME` shows which. If they were removed on purpose, run `quorate del /quorate/shards/NAME/plan`."
 
       - alert: QuorateMachineStopped
-        # A member without a leader may report a problem that is over. Only release 0.7.0 reports `disputed`.
+        # A member without a leader may report a problem that is over.
         expr: |
-          max by (job, cluster, machine, problem, replica) (quorate_machine_problem{problem=~"stopped-.*|disputed|unreadable"}
+          max by (job, cluster, machine, problem, replica) (quorate_machine_problem{problem=~"stopped-.*|unreadable"}
             and on (job, instance) etcd_server_has_leader == 1)
         for: 1m
         labels: { severity: warning }
@@ -349,11 +349,11 @@ groups:
         expr: |
           max by (job, cluster, machine) (quorate_machine_problem{problem="not-converted"}
             and on (job, instance) etcd_server_has_leader == 1)
-        for: 30m
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The state machine {{ $labels.machine }} still has the format of Quorate 0.7.0, in which an edited command can lose data."
-          description: "Upgrade all replicas, and run `quorate machine activate`. Edit no command until then."
+          summary: "The state machine {{ $labels.machine }} still has the format of Quorate 0.7.0, so its commands are rejected."
+          description: "Check the state that the application reads, and run `quorate machine activate`. Edit no command until then."
 
   - name: quorate-info
     rules:

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { type Client, defineMachine } from "@quorate/client";
 import { scratch, until } from "@quorate/testkit";
+import { FormerMachine } from "@quorate/testkit/fixtures/former-machine";
 import { type Shell, startCluster } from "../support/command-cluster-fixture.ts";
-import { formerReplica, replicaOf, tally, tenfold, unmigratable } from "../support/troubled-machines.ts";
+import { replicaOf, tally, tenfold, unmigratable } from "../support/troubled-machines.ts";
 
 const initial: { value: unknown; count: number } = { value: null, count: 0 };
 const box = defineMachine({
@@ -210,10 +211,11 @@ describe("machines", () => {
 
   test("a machine of 0.7.0 is readable and importable only after activate has converted it", async (context) => {
     const client = await replica(context);
-    const former = await formerReplica(client, pathOf("former"));
-    const machine = await client.machine("former", tally);
+    const former = await FormerMachine.create(client, pathOf("former"), tally);
+    const old = await former.runReplica();
+    await client.machine("former", tally);
     assert.equal(await shell.ok("machine get former"), "{ count: 0 }\n");
-    await machine.propose("add", 5);
+    await former.append("add", 5);
     await shell.fails("machine get former", /format of Quorate 0\.7\.0.*quorate machine activate/);
     assert.partialDeepStrictEqual(await json("machine log former"), [
       { command: "add", input: 5, outcome: null },
@@ -226,7 +228,7 @@ describe("machines", () => {
       await target.fails(`import ${source}`, problem);
     assert.equal(await target.ok("get / --prefix --keys-only"), "");
     await shell.fails("machine activate former", /Quorate 0\.7\.0 runs on replica old/);
-    await former.revoke();
+    await old.revoke();
     assert.equal(
       await shell.ok("machine activate former"),
       "Converted former from the format of Quorate 0.7.0\n",
@@ -234,6 +236,19 @@ describe("machines", () => {
     assert.doesNotMatch((await shell.run(exporting)).stderr, /Warning/);
     await target.ok(`import --file ${file}`);
     assert.equal(await target.ok("machine get former"), "{ count: 5 }\n");
+  });
+
+  test("activate fails, and keeps the log, if a machine of 0.7.0 was opened before its program was set up", async (context) => {
+    const client = await replica(context);
+    await (await FormerMachine.create(client, pathOf("early"), tally)).append("add");
+    let step = 0;
+    await client.machine(
+      "early",
+      defineMachine({ initial: { count: 0 }, commands: { add: (state) => (state.count += step) } }),
+    );
+    step = 1;
+    await shell.fails("machine activate early", /gives another state now.*before the machine is opened/);
+    assert.partialDeepStrictEqual(await json("machine log early"), [{ command: "add", outcome: null }]);
   });
 
   test("export and import carry a running machine with its checkpoint, its log and its IDs", async (context) => {

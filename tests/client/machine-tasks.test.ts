@@ -12,6 +12,7 @@ import { readMachines } from "@quorate/coordination/machine-status";
 import { aborted, pause } from "@quorate/foundation";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
+import { FormerMachine } from "@quorate/testkit/fixtures/former-machine";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 type Context = SharedCommandContext<{ mail: string; sms: string }, { ring: string }>;
@@ -323,16 +324,10 @@ simulatedTest(
   "a machine in the format of 0.7.0 rejects tasks and long IDs until it is converted",
   async (rig) => {
     const { open, operator, untilDone } = await setUp(rig);
-    const lease = await operator.lease({ ttlSeconds: 60 });
-    const record = { replica: "old", version: 1, commands: {}, wallMs: Math.floor(rig.clock.wallNow()) };
-    await operator.put("/quorate/machine/alarms/running/replica/old", JSON.stringify(record), { lease });
+    await FormerMachine.create(operator, "/quorate/machine/alarms/", alarms());
     const { machine, keys } = await open({ idRetentionMs: hourMs });
-    await assert.rejects(
-      machine.propose("set", { a: 0 }),
-      /setTimer works only in cluster\.machine.*converted/,
-    );
-    await assert.rejects(machine.propose("ring", "a", { id: "a" }), /keeps IDs for ten minutes only/);
-    await lease.revoke();
+    await assert.rejects(machine.propose("set", { a: 0 }), /can only be read until it is converted/);
+    await assert.rejects(machine.propose("ring", "a", { id: "a" }), /can only be read until it is converted/);
     await machine.activate();
     await machine.propose("set", { b: 0 }, { id: "a" });
     await untilDone();

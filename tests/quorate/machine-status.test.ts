@@ -69,7 +69,7 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
         ...problems.map((one) => `${one.kind} ${one.replica}`.trim()),
       ]),
       [
-        ["former", "stopped-diverged old", "not-converted"],
+        ["former", "stopped-missing-command web-2", "not-converted"],
         ["later", "unreadable"],
         ["migrating", "migration-fails web-1"],
         ["stopped", "stopped-wrong-version web-2"],
@@ -85,7 +85,7 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
       assert.match(stdout, /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +current +\d+ B of 64\.0 MB +3 +1 +ok$/m);
       assert.match(
         stdout,
-        /^former +1 +0\.7\.0 .* 2 +critical\n +replica old: version 1, stopped\n.*\n.*old: .*differs.*\n.*upgrade Quorate on old/m,
+        /^former +1 +0\.7\.0 .* 2 +critical\n.*\n +replica web-2: version 1, stopped\n.*web-2: .*the command add.*\n.*commands are rejected.*machine activate/m,
       );
       assert.match(
         stdout,
@@ -124,12 +124,12 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
           ({ severity, rule, members, title }) => `${severity} ${rule} (${members.join()}): ${title}`,
         ),
         [
-          "critical diverged-machine (old): the machine former has diverged on the replica old",
+          "critical stopped-machine (web-2): the machine former has stopped on the replica web-2, for lack of a command",
           "critical stopped-machine (web-2): the machine stopped has stopped on the replica web-2, for lack of the active version",
           "critical stopped-machine (the application): the keys of the machine later cannot be read",
+          "critical unconverted-machine (the application): the machine former still has the format of Quorate 0.7.0",
           "warning inactive-machine-version (web-1): the migration of the machine migrating fails on the replica web-1",
           "warning inactive-machine-version (web-2): the new version of the machine waiting waits for the replica web-2",
-          "warning unconverted-machine (the application): the machine former still has the format of Quorate 0.7.0",
         ],
       );
       const [, command = ""] = /^quorate (.*?) {3}#/.exec(found[0]?.remedy[0] ?? "") ?? [];

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { type Client, connect, defineMachine, type Lease } from "@quorate/client";
-import type { ReplicaRecord } from "@quorate/coordination/machine-layout";
+import { type Client, connect, defineMachine } from "@quorate/client";
 import { until } from "@quorate/testkit";
+import { FormerMachine } from "@quorate/testkit/fixtures/former-machine";
 
 /** A name that a terminal, a page or a metric must show as text. */
 export const oddName = '<b>a/"1"</b>\u001b[31m\n';
@@ -37,18 +37,6 @@ export async function replicaOf(
   return client;
 }
 
-/** Writes the record of a replica `old` with release 0.7.0. A machine that is created while it exists gets format 1. */
-export async function formerReplica(
-  client: Client,
-  machinePrefix: string,
-  changes: Partial<ReplicaRecord> = {},
-): Promise<Lease> {
-  const lease = await client.lease({ ttlSeconds: 60 });
-  const record = { replica: "old", version: 1, commands: { 1: ["add"] }, wallMs: Date.now(), ...changes };
-  await client.put(`${machinePrefix}running/replica/old`, JSON.stringify(record), { lease });
-  return lease;
-}
-
 /** Opens the machines on the clients `web-1` and `web-2`. Resolves to a function that ends the deploy of the machine `waiting`. */
 export async function troubledMachines(context: TestContext, url: string, prefix = "/quorate/") {
   const one = await replicaOf(context, url, "web-1", prefix);
@@ -57,9 +45,9 @@ export async function troubledMachines(context: TestContext, url: string, prefix
   const healthy = await one.machine(oddName, tally);
   for (let count = 0; count < 3; count++) await healthy.propose("add");
 
-  const stopped = "its state differs from that of the majority";
-  await formerReplica(one, `${prefix}machine/former/`, { stopped, stopCause: "diverged" });
+  await (await FormerMachine.create(one, `${prefix}machine/former/`, tally)).append("add");
   await one.machine("former", tally);
+  await two.machine("former", defineMachine({ initial: { count: 0 }, commands: {} }));
 
   const old = await two.machine("waiting", tally);
   await one.machine("waiting", tenfold);
@@ -75,6 +63,7 @@ export async function troubledMachines(context: TestContext, url: string, prefix
 
   const reports = async (name: string, pattern: RegExp): Promise<boolean> =>
     (await one.getAll(`${prefix}machine/${name}/running/`)).some((key) => pattern.test(key.text()));
+  await until(() => reports("former", /"stopCause":"missing-command"/));
   await until(() => reports("migrating", /no such seat/));
   await until(() => reports("stopped", /"stopCause":"wrong-version"/));
   return { finishDeploy: () => old.close() };

@@ -2,7 +2,7 @@
  * A client of a member in the same process. It does not load the gRPC library. Not published.
  */
 
-import type { MemberReleases, Observer } from "@quorate/coordination/coordinator";
+import type { Observer } from "@quorate/coordination/coordinator";
 import type { ProcessLinks } from "@quorate/coordination/process-links";
 import { type Channel, ChannelConnection } from "@quorate/etcd-client/channel";
 import type { Settings } from "@quorate/etcd-client/settings";
@@ -88,16 +88,13 @@ export type HoldNotice = {
   readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
   /** When temporary replicas have resumed after a full stop, in the same unit. Another cluster may have run slots in between. */
   readonly resumedAtMs?: number | undefined;
-  /** Decides the format of shared machines. */
-  readonly releases?: MemberReleases;
 };
 
 /** Ends the holds that the notice makes invalid. */
 export function applyHoldNotice(
   client: Client,
-  { tokenFloor, hasYielded, hasLapsed, origin, resumedAtMs, releases = "unknown" }: HoldNotice = {},
+  { tokenFloor, hasYielded, hasLapsed, origin, resumedAtMs }: HoldNotice = {},
 ): void {
-  Client.coordinatorOf(client).memberReleases = releases;
   if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to another one");
   if (hasLapsed === true)
     Client.loseLeases(client, "this replica is cut off, and the others may continue without it");

@@ -97,7 +97,7 @@ export class MachineTools {
     if (positionAt(head, tip && { value: tip.text(), version: tip.version }) !== checkpointPosition(head))
       throw this.failure(
         "has the format of Quorate 0.7.0, whose log only the application's code can apply",
-        "once all replicas are upgraded, convert it with quorate machine activate",
+        "convert it with quorate machine activate",
       );
     const { result } = await readCheckpoint(keys, head.checkpoint, revision, new StateDecoder("snapshot"));
     return { version: head.version, state: result.state.value };

@@ -51,9 +51,6 @@ export type Observer = {
   readonly meter?: Meter;
 };
 
-/** `current`: all members are running, and none has release 0.7.0. `mixed`: one has it, or had it when it stopped. */
-export type MemberReleases = "current" | "mixed" | "unknown";
-
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 export const trustedTtlShare = 0.95;
 const sharedMax = 10_000;
@@ -80,8 +77,6 @@ export class Coordinator {
   observer: Observer | null = null;
   /** Only the processes of `join()` can call each other. */
   links: ProcessLinks | null = null;
-  /** Only `join()` knows the releases of the application's replicas, because they are the members. */
-  memberReleases: MemberReleases = "unknown";
   /** How many runs each handler may have at once, and the declared schedules together. */
   runsMax = 1_000;
   /** A mirror with fewer keys scans them at each probe, which costs less than a second message or the wait for a shared probe. */

@@ -247,17 +247,13 @@ export const ruleDescriptions: Readonly<
       "Recent runs of a schedule have failed or were missed, or no running replica has the job.",
       "Read the errors with `quorate schedule list NAME`. If the job was removed on purpose, run `quorate schedule remove NAME`.",
     ],
-    "diverged-machine": [
-      "The replicas of a state machine in the format of Quorate 0.7.0 have computed different states from the same commands.",
-      "Make the commands deterministic and the same on all replicas, and restart the replicas that the finding names. Then convert the machine.",
-    ],
     "stopped-machine": [
       "A replica has stopped serving a state machine, for example because its code lacks the active version.",
       "Read the reason with `quorate machine list`, and deploy the code that the replica lacks.",
     ],
     "unconverted-machine": [
-      "A state machine still has the format of Quorate 0.7.0, in which an edited command can lose data.",
-      "Upgrade all replicas, and run `quorate machine activate NAME`. Edit no command until then.",
+      "A state machine still has the format of Quorate 0.7.0, so its commands are rejected.",
+      "Check the state that the application reads, and run `quorate machine activate NAME`. Edit no command until then.",
     ],
     "inactive-machine-version": [
       "A new version of a state machine is not active: nobody has activated it, a running replica lacks it, or its migration fails.",

@@ -1,22 +1,18 @@
 /**
- * The log entry of a shared machine in format 1, which release 0.7.0 writes: the inputs of the commands that one proposer has written together.
+ * Migration: the log entry of a shared machine in format 1, which is only read: the inputs of the commands that one proposer has written together.
  *
  * ```
  *  batch  format, proposer, serial number, time, flag (the state is full), commands as in `machine-format.ts`
  * ```
  */
 
-import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { addedBytes, type Changes, grownBytes } from "./growth.ts";
 import { checkFormat, type LoggedCommand, readCommand } from "./machine-format.ts";
 import { encodeOutcomes, type MachineOutcome } from "./machine-outcome.ts";
 import type { MachineRunner } from "./machine-runner.ts";
 
-const format = 1;
-
-/** What a batch says besides its commands. */
-export type BatchHeader = {
+export type Batch = {
   readonly proposer: string;
   /** Rises with each batch of the proposer. */
   readonly serial: number;
@@ -24,9 +20,8 @@ export type BatchHeader = {
   readonly stampMs: number;
   /** Whether commands that grow the state are rejected. */
   readonly isFull: boolean;
+  readonly commands: readonly LoggedCommand[];
 };
-
-export type Batch = BatchHeader & { readonly commands: readonly LoggedCommand[] };
 
 /** What a batch has done. */
 export type AppliedBatch = {
@@ -36,14 +31,6 @@ export type AppliedBatch = {
   /** An upper bound of the state's growth; in a full state, an estimate that may be negative. */
   readonly grownBytes: number;
 };
-
-/** `commands` are from `encodeCommand`. */
-export function encodeBatch(header: BatchHeader, commands: readonly Uint8Array[]): Uint8Array {
-  const { proposer, serial, stampMs, isFull } = header;
-  const writer = new ByteWriter().varint(format).text(proposer).varint(serial).varint(stampMs).flag(isFull);
-  for (const command of commands) writer.raw(command);
-  return writer.detach();
-}
 
 /** @throws FormatError */
 export function decodeBatch(bytes: Uint8Array): Batch {

@@ -2,7 +2,7 @@
  * The public interface of `@quorate/machine`. See README.md. Definitions are in `@quorate/machine/define`, which loads none of this.
  */
 
-export { type AppliedBatch, applyBatch, type Batch, decodeBatch, encodeBatch } from "./batch.ts";
+export { type AppliedBatch, applyBatch, type Batch, decodeBatch } from "./batch.ts";
 export { ChangeBatch, changesBytesMax, queryWithFields, resultBytesMax } from "./change-batch.ts";
 export { type DecodedEntry, decodeChangeEntry, encodeChangeEntry } from "./change-entry.ts";
 export { ChangeState, type CheckpointReader } from "./change-state.ts";

@@ -248,7 +248,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       : Object.defineProperty({ index }, "nowMs", missingTime);
     const context = contextWithoutTasks(fields);
     const run = (given = command): MachineOutcome => this.run(given, context, accepts, compared?.checksum);
-    // Members of 0.7.0 may run the entries that precede the first mark. A first run may have changed its input.
+    // Migration: the entries before the first mark keep the outcomes that release 0.7.0 gave them. A first run may have changed its input.
     const outcome =
       compared === undefined
         ? run()
@@ -329,7 +329,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       if (needingTime.has(context)) return { kind: "rejected", reason: "needs-time" };
       if (isFull) return { kind: "rejected", reason: "full" };
       const outcome = { kind: "threw", message: messageOf(cause), cause } as const;
-      // Replicas of 0.7.0 must store the same ledger.
+      // Migration: an entry before the first mark must give the same ledger in every release.
       return checksum === undefined ? outcome : { ...outcome, error: logError(cause, {}) };
     }
   }

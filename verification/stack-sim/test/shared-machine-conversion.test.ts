@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { type Client, type ClientError, defineMachine } from "@quorate/client";
-import { applyHoldNotice } from "@quorate/client/embedded";
 import { machineKeys } from "@quorate/coordination/machine-layout";
+import { FormerMachine } from "@quorate/testkit/fixtures/former-machine";
 import { dropped, withClients } from "./scripted-clients.ts";
-import { countOf, fillLog, headOf, makeCheckpoint, prefix, tally } from "./tally-machine.ts";
+import { countOf, headOf, prefix, tally } from "./tally-machine.ts";
 
 /** Stores keys that a release has written. A fixture is never regenerated. That of format 1 has a count of 7, and an `add` in its log. */
 async function storeFixture(client: Client, format: 1 | 2): Promise<void> {
@@ -23,6 +23,18 @@ const withAdd = (add: (state: { count: number }, amount: number) => number) =>
     commands: { ...tally.commands, add },
   });
 
+/** The keys of the machine with their revisions, except the replicas' records. */
+const storedKeys = async (client: Client): Promise<string[]> =>
+  (await client.getAll(prefix))
+    .map((one) => `${one.keyText()} ${one.modRevision}`)
+    .filter((line) => !line.startsWith(prefix + machineKeys.running));
+
+const unconverted = {
+  code: "failed-precondition",
+  outcome: "refused",
+  message: /format of Quorate 0\.7\.0.*quorate machine activate/,
+};
+
 test("machine conversion: the keys of format 1 open and convert, and their IDs stay repeats", () =>
   withClients(async ({ start }) => {
     const { client } = start("a");
@@ -35,61 +47,221 @@ test("machine conversion: the keys of format 1 open and convert, and their IDs s
       await assert.rejects(machine.propose("add", 3, { id: "in-log" }), { code: "invalid" });
       assert.deepEqual(await machine.read((state) => state), expected);
     };
-    await assertKept(a);
-    const before = await a.propose("context");
-    assert.equal((await headOf(client)).format, 1);
+    assert.deepEqual(await a.read((state) => state), expected);
 
     await a.activate();
     assert.equal((await headOf(client)).format, 2);
     await assertKept(a);
-    const after = await a.propose("context");
-    assert.ok(after.index > before.index && after.nowMs >= before.nowMs);
     const edited = withAdd(() => assert.fail("the log is run again"));
     await assertKept(await start("b").client.machine("tally", edited));
   }));
 
-for (const change of ["conversion", "checkpoint of format 1"])
-  for (const isWritten of [true, false])
-    test(`machine conversion: a command with an unknown outcome takes effect once, if it reaches the store ${isWritten ? "before" : "after"} a ${change}`, () =>
-      withClients(async (scene) => {
-        const [caller, { client }] = [scene.start("a"), scene.start("b")];
-        await storeFixture(client, 1);
-        const b = await client.machine("tally", tally);
-        const a = await caller.client.machine("tally", tally);
-        assert.equal(await a.propose("add", 1), 8);
-        const lost = Promise.withResolvers<{ send: () => Promise<unknown>; accept: () => void }>();
-        const releaseWatches = caller.holdWatches();
-        caller.onNextTxn(async (send) => {
-          if (isWritten) await send();
-          lost.resolve({ send, accept: caller.refuse() });
-          throw dropped();
-        });
-        const proposed = a.propose("add", 10, { timeoutMs: 60_000 });
-        const { send, accept } = await lost.promise;
-        assert.equal(await countOf(b), isWritten ? 18 : 8);
+for (const isEmbedded of [false, true])
+  test(`machine conversion: a replica of ${isEmbedded ? "join()" : "connect()"} rejects commands of format 1, and writes nothing unasked`, () =>
+    withClients(async ({ start, sleep }) => {
+      const { client } = start("a");
+      const former = await FormerMachine.create(client, prefix, tally);
+      await former.append("add", 7, "first");
+      // A log of this size is due for a checkpoint in format 2.
+      await former.append("pad", "x".repeat(300 * 1024));
+      const before = await storedKeys(client);
+      const a = await client.machine("tally", tally);
+      await assert.rejects(a.propose("add", 1), unconverted);
+      await assert.rejects(a.propose("add", 7, { id: "first" }), unconverted);
+      await sleep(120_000);
+      assert.equal(await countOf(a), 7);
+      await a.close();
+      assert.deepEqual(await storedKeys(client), before);
+    }, isEmbedded));
 
-        await (change === "conversion" ? b.activate() : makeCheckpoint(scene, client, b));
-        assert.equal((await headOf(client)).format, change === "conversion" ? 2 : 1);
-        await send();
-        releaseWatches();
-        accept();
-        assert.equal(await proposed, 18);
-        await send();
-        assert.equal(await a.propose("add", 100), 118);
-        assert.equal(await countOf(b), 118);
-      }));
+const lateSetUps: Record<string, (factor: { value?: number }) => number> = {
+  "throws an Error": ({ value }) => value ?? assert.fail("no factor"),
+  "throws a TypeError": ({ value }) => (value as number).valueOf(),
+  "gives another state": ({ value }) => value ?? 0,
+};
 
-test("machine conversion: commands of format 1 wait while a replica of 0.7.0 migrates the state", () =>
-  withClients(async ({ start, sleep }) => {
+for (const [mistake, factorOf] of Object.entries(lateSetUps))
+  test(`machine conversion: a replay that ${mistake} before the program is set up is never stored, and a corrected program has all data`, () =>
+    withClients(async ({ start, sleep }) => {
+      const { client } = start("a");
+      await storeFixture(client, 1);
+      const before = await storedKeys(client);
+      const factor: { value?: number } = {};
+      const definition = withAdd((state, amount) => (state.count += amount * factorOf(factor)));
+      const early = await client.machine("tally", definition);
+      factor.value = 1;
+      await sleep(60_000);
+      await assert.rejects(early.activate(), {
+        code: "version-inactive",
+        message: /gives another state now.*not converted.*before the machine is opened/,
+      });
+      await early.close();
+      assert.deepEqual(await storedKeys(client), before);
+
+      const corrected = await start("b").client.machine("tally", definition);
+      assert.equal(await countOf(corrected), 7);
+      await corrected.activate();
+      assert.equal(await corrected.propose("add", 1), 8);
+    }, true));
+
+test("machine conversion: a replay that meets an uninitialized constant is not converted", () =>
+  withClients(async ({ start }) => {
     const { client } = start("a");
     await storeFixture(client, 1);
+    const definition = withAdd((state, amount) => (state.count += amount * factor));
+    const early = await client.machine("tally", definition);
+    const factor = 1;
+    await assert.rejects(early.activate(), { code: "version-inactive", message: /gives another state now/ });
+    assert.equal(await countOf(await start("b").client.machine("tally", definition)), 7);
+  }));
+
+test("machine conversion: a logged command that has always thrown does not prevent it, and keeps its outcome", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const former = await FormerMachine.create(client, prefix, tally);
+    await former.append("add", 3);
+    await former.append("add", -4, "overdraft");
+    await former.append("store", null);
     const a = await client.machine("tally", tally);
-    await client.put(prefix + machineKeys.pause, "old replica-7");
-    const proposed = a.propose("add", 1, { timeoutMs: 60_000 });
-    await sleep(2000);
+    await a.activate();
+    assert.equal(await a.propose("add", 10), 13);
+    await assert.rejects(a.propose("add", -4, { id: "overdraft" }), {
+      code: "command-failed",
+      message: /overdrawn/,
+    });
+  }));
+
+test("machine conversion: a replica follows the commands and checkpoints of an earlier release, and another replica's conversion", () =>
+  withClients(async ({ start }) => {
+    const [reader, { client }] = [start("a"), start("b")];
+    const former = await FormerMachine.create(client, prefix, tally);
+    const a = await reader.client.machine("tally", tally);
+    const changes: { command: string | null; index: number }[] = [];
+    a.onChange((change) => changes.push(change));
+    await former.append("add", 1);
+    assert.equal(await countOf(a), 1);
+    await former.trim();
+    await former.append("add", 2);
+    assert.equal(await countOf(a), 3);
+    const accept = reader.refuse();
+    await former.append("add", 4);
+    accept();
     assert.equal(await countOf(a), 7);
-    await client.delete(prefix + machineKeys.pause);
-    assert.equal(await proposed, 8);
+
+    const b = await client.machine("tally", tally);
+    const releaseWatches = reader.holdWatches();
+    await b.activate();
+    // This replica has not seen the conversion yet, and must not reject the command.
+    const proposed = a.propose("add", 8);
+    assert.equal(await countOf(b), 7);
+    releaseWatches();
+    assert.equal(await proposed, 15);
+    assert.deepEqual(
+      changes.map(({ command }) => command),
+      ["add", null, "add", null, null, "add"],
+    );
+    const indexes = changes.filter(({ command }) => command !== null).map(({ index }) => index);
+    assert.deepEqual(
+      indexes,
+      [...new Set(indexes)].sort((one, other) => one - other),
+    );
+  }));
+
+/** Asserts the result of an activation that has ended. */
+type Check = (activated: Promise<void>, count: () => Promise<number>) => Promise<void>;
+
+/** Runs `interfere` before each transaction of an activation in turn, each time with a new machine. */
+async function beforeEachTxn(
+  interfere: (former: FormerMachine, client: Client) => Promise<Check>,
+): Promise<void> {
+  for (let at = 0, isReached = true; isReached; at++)
+    await withClients(async ({ start }) => {
+      const [converter, { client }] = [start("a"), start("b")];
+      const former = await FormerMachine.create(client, prefix, tally);
+      await former.append("add", 1);
+      const a = await converter.client.machine("tally", tally);
+      let check: Check | undefined;
+      const intercept = (left: number): void =>
+        converter.onNextTxn(async (send) => {
+          if (left > 0) intercept(left - 1);
+          else if ((await headOf(client)).format === 1) check = await interfere(former, client);
+          return send();
+        });
+      intercept(at);
+      const activated = a.activate();
+      await activated.catch(() => undefined);
+      isReached = check !== undefined;
+      assert.ok(isReached || at > 4, `only ${at} transactions were intercepted`);
+      await check?.(activated, () => countOf(a));
+    });
+}
+
+for (const trims of [false, true])
+  test(`machine conversion: a command that an earlier release logs${trims ? " and trims" : ""} during it takes effect once`, () =>
+    beforeEachTxn(async (former, client) => {
+      assert.ok(await former.append("add", 10));
+      if (trims) await former.trim();
+      return async (activated, count) => {
+        await activated;
+        assert.equal((await headOf(client)).format, 2);
+        assert.equal(await former.append("add", 100), false);
+        assert.equal(await count(), 11);
+      };
+    }));
+
+test("machine conversion: a replica of 0.7.0 that starts during it prevents it", () =>
+  beforeEachTxn(async (former, client) => {
+    await former.runReplica();
+    return async (activated) => {
+      await assert.rejects(activated, {
+        code: "version-inactive",
+        message: /replica old runs Quorate 0\.7\.0/,
+      });
+      assert.equal((await headOf(client)).format, 1);
+    };
+  }));
+
+test("machine conversion: a conversion whose response is lost succeeds once", () =>
+  withClients(async ({ start }) => {
+    const [converter, { client }] = [start("a"), start("b")];
+    await storeFixture(client, 1);
+    const a = await converter.client.machine("tally", tally);
+    let headId = "";
+    const intercept = (): void =>
+      converter.onNextTxn(async (send) => {
+        const response = await send();
+        const head = await headOf(client);
+        if (head.format === 1) intercept();
+        else headId = head.id;
+        return head.format === 1 ? response : Promise.reject(dropped());
+      });
+    intercept();
+    await a.activate();
+    assert.equal((await headOf(client)).id, headId);
+    assert.equal(await a.propose("add", 1), 8);
+  }));
+
+test("machine conversion: a waiting migration is read before it, and runs after it", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    await storeFixture(client, 1);
+    const tenfold = tally.upgrade({
+      migrate: (state) => ({ ...state, count: 10 * state.count }),
+      commands: tally.commands,
+    });
+    const a = await client.machine("tally", tenfold);
+    assert.deepEqual([a.version, await countOf(a)], [1, 70]);
+    await a.activate();
+    assert.deepEqual([a.version, await a.propose("add", 1)], [2, 71]);
+  }));
+
+test("shared machine: a new machine has format 2, also beside a replica of 0.7.0", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const record = { replica: "old", version: 1, commands: {}, wallMs: 1 };
+    await client.put(`${prefix}${machineKeys.formerReplicas}old`, JSON.stringify(record));
+    assert.equal(await (await client.machine("tally", tally)).propose("add", 1), 1);
+    assert.equal((await headOf(client)).format, 2);
   }));
 
 test("machine conversion: older code opens a machine of format 1 that it cannot run, and only its calls fail", () =>
@@ -115,33 +287,6 @@ test("machine conversion: older code opens a machine of format 1 that it cannot 
     await assertStopped(/has run the command add/);
     await client.put(prefix + machineKeys.head, JSON.stringify({ ...(await headOf(client)), version: 2 }));
     await assertStopped(/version 2 is active/);
-  }));
-
-test("machine conversion: a command of format 1 that meets an uninitialized constant rejects the open", () =>
-  withClients(async ({ start }) => {
-    const { client } = start("a");
-    await storeFixture(client, 1);
-    const definition = withAdd((state, amount) => (state.count += amount * factor));
-    await assert.rejects(client.machine("tally", definition), {
-      code: "machine-stopped",
-      message: /'factor' before initialization.*declare that before/,
-    });
-    const factor = 1;
-    assert.equal(await countOf(await client.machine("tally", definition)), 7);
-  }));
-
-test("machine conversion: a replica that meets an uninitialized constant after its open stops, and converts nothing", () =>
-  withClients(async (scene) => {
-    const { client } = scene.start("a");
-    await storeFixture(client, 1);
-    const a = await client.machine("tally", tally);
-    await makeCheckpoint(scene, client, a);
-    const definition = withAdd((state, amount) => (state.count += amount * factor));
-    const b = await scene.start("b").client.machine("tally", definition);
-    assert.equal(await a.propose("add", 1), 8);
-    await assert.rejects(b.activate(), { code: "machine-stopped", message: /before initialization/ });
-    const factor = 1;
-    assert.equal(await countOf(a), 8);
   }));
 
 test("shared machine: the keys of format 2 open with every kind of change, and with their IDs and fields", () =>
@@ -180,38 +325,17 @@ test("shared machine: the keys of format 2 open with every kind of change, and w
     assert.equal(state.alias, state.values.first);
   }));
 
-test("machine conversion: a replay with a TypeError is reported, and neither converted nor trimmed by itself", () =>
-  withClients(async ({ start, sleep }) => {
-    const { client } = start("a");
-    applyHoldNotice(client, { releases: "current" });
-    await storeFixture(client, 1);
-    let config = undefined as unknown as { factor: number };
-    const definition = withAdd((state, amount) => (state.count += amount * config.factor));
-    const errors: string[] = [];
-    const early = await client.machine("tally", definition, {
-      onError: ({ message }) => errors.push(message),
-    });
-    await fillLog(early);
-    await sleep(10_000);
-    await early.close();
-    assert.match(errors.join(), /^machine "tally" is not converted, .*TypeError.*restart/);
-    config = { factor: 1 };
-    assert.equal(await countOf(await client.machine("tally", definition)), 7);
-    assert.equal((await headOf(client)).format, 2);
-  }));
-
 test("machine conversion: fields that commands have deleted stay deleted, however many initial has", () =>
   withClients(async ({ start }) => {
     const { client } = start("a");
-    applyHoldNotice(client, { releases: "mixed" });
     const seats = Array.from({ length: 30 }, (_, at) => `seat${at}`);
     const hall = defineMachine({
       initial: Object.fromEntries(seats.map((seat) => [seat, "free"])),
       commands: { sell: (state, seat: string) => Reflect.deleteProperty(state, seat) },
     });
+    const former = await FormerMachine.create(client, prefix, hall);
+    for (const seat of seats) await former.append("sell", seat);
     const a = await client.machine("tally", hall);
-    await Promise.all(seats.map((seat) => a.propose("sell", seat)));
-    assert.equal((await headOf(client)).format, 1);
     await a.activate();
     assert.deepEqual(await a.read((state) => state), {});
   }));

@@ -10,11 +10,10 @@ import { messageOf } from "@quorate/machine";
 import { ChangeReplica } from "./change-replica.ts";
 import type { HeadWriter, WriteLimits } from "./head-writer.ts";
 import { InputReplica } from "./input-replica.ts";
-import type { LocalState } from "./local-state.ts";
-import type { LogFollower } from "./log-follower.ts";
+import type { LocalState, LogFollower } from "./log-follower.ts";
 import type { MachineContext } from "./machine-context.ts";
 import { findLagging } from "./machine-errors.ts";
-import { machineKeys, stateBytesMax } from "./machine-layout.ts";
+import { machineKeys, readReplicaRecord, stateBytesMax } from "./machine-layout.ts";
 import type { Proposer } from "./proposer.ts";
 import type { RunningReplicas } from "./running-replicas.ts";
 import { Turn } from "./turn.ts";
@@ -51,33 +50,56 @@ export class Activation {
       if (state.misfit !== null) throw state.misfit;
       if (state instanceof ChangeReplica && state.code === context.code.newest) return;
       this.checkedRevision = replicas.mirror.revision;
-      const former = replicas.all.filter(({ isFormer }) => isFormer);
       const obstacle =
-        state instanceof InputReplica && former.length > 0
-          ? former.map(({ replica }) => `replica ${replica} runs Quorate 0.7.0`).join("; ")
-          : state instanceof ChangeReplica && findLagging(context, replicas.serving);
+        state instanceof InputReplica
+          ? await this.findFormerReplicas()
+          : findLagging(context, replicas.serving);
       if (obstacle)
         throw this.failure(
           obstacle,
           "try again when the deploy is complete; a replica that has crashed counts for about 10 s",
         );
       const writing =
-        state instanceof ChangeReplica
-          ? this.migrate(state, signal)
-          : this.convert(state as InputReplica, signal);
+        state instanceof ChangeReplica ? this.migrate(state, signal) : this.convert(state, signal);
       if (!(await writing)) await pause(clock, retryDelayMs(++failures, random), context.serving);
     }
   }
 
-  /** No replica of release 0.7.0 may be running. Resolves to false if another writer has got in the way. */
-  convert(state: InputReplica, signal?: AbortSignal): Promise<boolean> {
-    return this.whileCommandsWait(state, 0, signal, (limits) => this.deps.headWriter.convert(state, limits));
+  /** Migration: a client of `connect()` makes no peer handshake, so nothing else keeps one of release 0.7.0 out. */
+  private async findFormerReplicas(): Promise<string> {
+    const { keys, prefix } = this.deps.context;
+    const reasons: string[] = [];
+    for await (const stored of keys.read({ prefix: prefix + machineKeys.formerReplicas }, {}))
+      reasons.push(
+        `replica ${readReplicaRecord(stored.text())?.replica ?? stored.keyText()} runs Quorate 0.7.0`,
+      );
+    return reasons.join("; ");
   }
 
-  /** Like {@link convert}, but the machine keeps its format. */
-  trimInputs(state: InputReplica): Promise<boolean> {
-    return this.whileCommandsWait(state, 0, undefined, (limits) =>
-      this.deps.headWriter.trimInputs(state, limits),
+  /** Resolves to false if another writer has got in the way, as a replica of release 0.8.0 can. */
+  private async convert(state: InputReplica, signal: AbortSignal | undefined): Promise<boolean> {
+    const { context, headWriter } = this.deps;
+    const startMs = context.coordinator.clock.now();
+    // A wrong replay is found here, before anything is written.
+    await this.replayed(state);
+    return this.whileCommandsWait(
+      state,
+      context.coordinator.clock.now() - startMs,
+      signal,
+      async (limits) => {
+        const copy = await this.replayed(state);
+        return copy !== null && headWriter.convert(copy, limits);
+      },
+    );
+  }
+
+  /** The conversion deletes the log, so it stores only a state that a second replay has confirmed. Null if the log has moved on. */
+  private async replayed(state: InputReplica): Promise<InputReplica | null> {
+    const replay = await state.replayAgain();
+    if (replay?.isSame !== false) return replay?.copy ?? null;
+    throw this.failure(
+      "its log of Quorate 0.7.0 gives another state now than when this replica first ran it, so the machine is not converted",
+      "set up all that its commands use before the machine is opened, make them deterministic, and restart",
     );
   }
 

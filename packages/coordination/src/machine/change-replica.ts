@@ -28,7 +28,6 @@ import {
   batchCommandsMax,
   type EncodedCommand,
   type EntryListener,
-  type LocalState,
   logBytesMin,
   type PreparedEntry,
 } from "./local-state.ts";
@@ -53,10 +52,11 @@ const ageSlackMs = 2 * probeEveryMs;
 /** An idle machine forgets its IDs this much later than a busy one. */
 const idleExpiryMs = 60_000;
 
-/** Follows the log of changes for a replica that has the machine's definition. */
-export class ChangeReplica implements LocalState {
+/** A checkpoint and the entries after it, for a replica that has the machine's definition. Its methods throw ClientError `machine-stopped`. */
+export class ChangeReplica {
   readonly log: ChangeLog;
   readonly migrations: MigrationQueue;
+  /** Why this replica's code cannot use the state; null if it can. */
   readonly misfit: ClientError | null;
   /** The version whose commands run. */
   readonly code: MachineVersion;
@@ -112,6 +112,7 @@ export class ChangeReplica implements LocalState {
     );
   }
 
+  /** How many entries the machine has had. */
   get position(): number {
     return this.log.position;
   }
@@ -124,20 +125,24 @@ export class ChangeReplica implements LocalState {
     return this.log.state.tasks;
   }
 
+  /** That of the latest command. */
   get nowMs(): number {
     return this.log.nowMs;
   }
 
+  /** The active version. */
   get version(): number {
     const { code, head } = this;
     if (this.misfit !== null) return head.version;
     return code === this.context.code.newest ? Math.max(code.version, head.version) : code.version;
   }
 
+  /** Holds while the store has this head. */
   get headGuard(): Compare {
     return compare.value(this.storedHead.key).equals(this.storedHead.value);
   }
 
+  /** Hold while the store has this tip. */
   get tipGuards(): readonly Compare[] {
     return [compare.value(this.context.prefix + machineKeys.tip).equals(this.log.tip)];
   }
@@ -147,6 +152,7 @@ export class ChangeReplica implements LocalState {
     return Math.max(0, this.head.checkpoint.heapBytes + this.sinceCheckpoint("heapBytes"));
   }
 
+  /** Whether an entry is due even without a command. */
   get isEntryDue(): boolean {
     return (
       this.misfit === null &&
@@ -165,6 +171,7 @@ export class ChangeReplica implements LocalState {
     );
   }
 
+  /** Whether commands must wait for a checkpoint. */
   get isLogFull(): boolean {
     const { dueBytes } = this;
     const roomBytes = Math.min(
@@ -175,6 +182,7 @@ export class ChangeReplica implements LocalState {
     return this.unmeasuredBytes > 0 && this.context.memory.roomBytes <= 0;
   }
 
+  /** Applies the entries that this state lacks. Resolves to false if it must be loaded instead. */
   async resume({ head, tip, revision }: StoredEnds, onEntry: EntryListener): Promise<boolean> {
     const { log, context } = this;
     const next = head && context.parseHead(head);
@@ -192,6 +200,7 @@ export class ChangeReplica implements LocalState {
     return true;
   }
 
+  /** Applies the entry that a watch has reported. */
   async take(stored: KeyValue, onEntry: EntryListener): Promise<void> {
     const read = await readEntry(this.context.keys, stored, stored.modRevision);
     this.log.apply(read);
@@ -199,6 +208,7 @@ export class ChangeReplica implements LocalState {
     this.noteEntry(read.entry, onEntry);
   }
 
+  /** Follows a write of the head. Returns false if the state must be loaded instead. */
   follow(storedHead: KeyValue): boolean {
     const head = this.context.parseHead(storedHead);
     if (head.format !== 2 || head.id !== this.head.id || checkpointPosition(head) > this.position)
@@ -209,10 +219,12 @@ export class ChangeReplica implements LocalState {
     return true;
   }
 
+  /** Called when the store has confirmed the state. */
   noteContact(): void {
     this.age = { ms: this.ageMs(), atMs: this.context.coordinator.clock.now() };
   }
 
+  /** Runs the first commands, and makes their entry. */
   prepare(commands: Iterable<EncodedCommand>, { proposer, serial, stampMs }: Attempt): PreparedEntry {
     const { context, log, code, newFields } = this;
     const { clock, replica } = context.coordinator;
@@ -246,6 +258,7 @@ export class ChangeReplica implements LocalState {
     return { count: batch.commands.length, thrown: batch.thrown, ledgerMs: ageMs, write };
   }
 
+  /** Returns a copy of the result. The state must have the shape of the newest version. */
   query<Value>(query: (state: never) => Value): Value {
     return queryWithFields(this.log.state.value, this.newFields, query);
   }

@@ -9,7 +9,7 @@ import { hasFakeDate } from "@quorate/etcd-client/fake-timers";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
 import { readMembersTimeMs } from "../members-time.ts";
-import type { LocalState } from "./local-state.ts";
+import type { LocalState } from "./log-follower.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
 
@@ -78,8 +78,8 @@ export class ClusterClock {
     const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
     const errorMs = this.isTestTime ? null : (this.latest?.errorMs ?? null);
     if (errorMs !== null) return Math.max(1, wallMs - errorMs);
-    // A record's time plus its age here is a lower bound of that replica's clock. Release 0.7.0 does not renew its record on request.
-    const others = this.replicas.serving.filter(({ isSelf, isFormer }) => !isSelf && !isFormer);
+    // A record's time plus its age here is a lower bound of that replica's clock.
+    const others = this.replicas.serving.filter(({ isSelf }) => !isSelf);
     const clockOf = (one: RunningReplica): number => one.wallMs + nowMs - one.seenMs;
     const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others.map(clockOf)]));
     if (wallMs <= agreedMs + clockSkewMsMax) {

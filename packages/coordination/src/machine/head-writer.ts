@@ -6,19 +6,12 @@ import type { Compare } from "@quorate/etcd-api";
 import { ClientError } from "@quorate/etcd-client/error";
 import { op } from "@quorate/etcd-client/operation";
 import { compare } from "@quorate/etcd-client/txn";
-import { ChangeState, type CheckpointReader, fieldsOf, MachineRunner, messageOf } from "@quorate/machine";
+import { ChangeState, type CheckpointReader, fieldsOf, messageOf } from "@quorate/machine";
 import type { ChangeReplica } from "./change-replica.ts";
 import type { InputReplica } from "./input-replica.ts";
-import type { LocalState } from "./local-state.ts";
+import type { LocalState } from "./log-follower.ts";
 import type { MachineContext } from "./machine-context.ts";
-import {
-  type ChangeHead,
-  endOf,
-  entryName,
-  type InputHead,
-  machineKeys,
-  positionPrefix,
-} from "./machine-layout.ts";
+import { type ChangeHead, endOf, entryName, machineKeys, positionPrefix } from "./machine-layout.ts";
 import { writeCheckpoint } from "./stored-chunks.ts";
 
 /** What a write needs besides the head and the tip, and what ends it early. */
@@ -39,15 +32,11 @@ export class HeadWriter {
   }
 
   /** Stores the initial state at the newest version, or else at the oldest. */
-  create(format: 1 | 2): Promise<boolean> {
-    const { code, prefix, keys } = this.context;
+  create(): Promise<boolean> {
+    const { code, prefix } = this.context;
     const limits = {
       guards: [compare.missing(prefix + machineKeys.head), compare.missing(prefix + machineKeys.tip)],
     };
-    if (format === 1) {
-      const head = { format, id: keys.uniqueName(), identity: code.identity, version: code.oldest.version };
-      return this.writeInputs(null, head, new MachineRunner(code.newest).snapshot(), limits);
-    }
     let [version, value] = [code.newest.version, {}];
     try {
       value = code.initialOf(code.newest);
@@ -73,7 +62,6 @@ export class HeadWriter {
     // A restored store may have the same head, but not this entry.
     const guards = [headGuard, compare.exists(prefix + machineKeys.log + tip)];
     const rest = await writeCheckpoint(keys, log.state.checkpoint(), {
-      epoch: 0,
       present: head.checkpoint.id,
       guards,
     });
@@ -103,29 +91,11 @@ export class HeadWriter {
     );
   }
 
-  /** Makes the present state the start of a log of changes. A replica of release 0.7.0 stops at the new head, and writes nothing. */
+  /** Migration: makes a state of format 1 the start of a log of changes, and deletes its log. */
   convert(state: InputReplica, limits: WriteLimits): Promise<boolean> {
     const { head, runner } = state;
     const fields = this.context.code.formerFieldsOf(runner.codeOf(head.version), head.identity);
     return this.replaceState(state, head.version, runner.convert(fields.map(({ id }) => id)), limits);
-  }
-
-  /** Migration: {@link trim} for format 1, while no replica of release 0.7.0 runs. It fails if a command enters the log meanwhile. */
-  trimInputs(state: InputReplica, limits: WriteLimits): Promise<boolean> {
-    return this.writeInputs(state, state.head, state.runner.snapshot(), limits);
-  }
-
-  private async writeInputs(
-    state: InputReplica | null,
-    head: Omit<InputHead, "epoch" | "checkpoint">,
-    reader: CheckpointReader,
-    limits: WriteLimits,
-  ): Promise<boolean> {
-    const [epoch, batches] = state === null ? [0, 0] : [state.head.epoch + 1, state.position];
-    const rest = await this.writeWhileUnchanged(state, epoch, reader, limits);
-    if (rest === null) return false;
-    const next: InputHead = { ...head, epoch, checkpoint: { ...rest.checkpoint, epoch, batches } };
-    return this.context.keys.write(rest.guards, ...rest.operations, this.putHead(next));
   }
 
   /** Starts a log of changes from a checkpoint. The new tip keeps out every entry for the former state. */
@@ -138,7 +108,7 @@ export class HeadWriter {
     const { keys, prefix, code } = this.context;
     const id = keys.uniqueName();
     const [tip, nowMs] = [entryName(state === null ? 0 : state.position + 1, id, 0), state?.nowMs ?? 0];
-    const rest = await this.writeWhileUnchanged(state, 0, reader, limits);
+    const rest = await this.writeWhileUnchanged(state, reader, limits);
     if (rest === null) return false;
     if (state !== null && !this.context.canLoad(rest.checkpoint.heapBytes + state.ledger.heapBytes))
       throw new ClientError(
@@ -175,14 +145,12 @@ export class HeadWriter {
   /** Stores a checkpoint that replaces the whole log. */
   private async writeWhileUnchanged(
     state: LocalState | null,
-    epoch: number,
     reader: CheckpointReader,
     { guards, signal }: WriteLimits,
   ): ReturnType<typeof writeCheckpoint> {
     const { keys, prefix } = this.context;
     const all = state === null ? guards : [...guards, state.headGuard, ...state.tipGuards];
     const rest = await writeCheckpoint(keys, reader, {
-      epoch,
       present: state?.head.checkpoint.id ?? null,
       guards: all,
       signal,
@@ -193,7 +161,7 @@ export class HeadWriter {
     return rest && state ? { ...rest, operations: [...rest.operations, ...trims] } : rest;
   }
 
-  private putHead(head: ChangeHead | InputHead): ReturnType<typeof op.put> {
+  private putHead(head: ChangeHead): ReturnType<typeof op.put> {
     return op.put(this.context.prefix + machineKeys.head, JSON.stringify(head));
   }
 }

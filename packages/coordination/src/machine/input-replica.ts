@@ -1,70 +1,45 @@
 /**
- * Migration: a replica's state in format 1, whose log has the commands' inputs. Every replica runs them, so the rules of release 0.7.0
- * apply until the conversion. A replica of this release appends to that log, and loads each checkpoint, but does not vote on it.
+ * Migration: a replica's state in format 1, whose log has the commands' inputs. The replica runs them to serve reads. It follows what
+ * earlier releases still write, but writes nothing except the conversion.
  */
 
 import type { Compare } from "@quorate/etcd-api";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
-import { op } from "@quorate/etcd-client/operation";
 import { compare } from "@quorate/etcd-client/txn";
-import { isError } from "@quorate/foundation";
 import {
+  type AppliedBatch,
   applyBatch,
+  type Batch,
   type CommandLedger,
   copyValue,
   decodeBatch,
-  encodeBatch,
-  idRetentionMsDefault,
   MachineRunner,
   MigrationQueue,
   TaskTable,
 } from "@quorate/machine";
-import {
-  type Attempt,
-  batchBytesMax,
-  batchCommandsMax,
-  type EncodedCommand,
-  type EntryListener,
-  keyOverheadBytes,
-  type LocalState,
-  logBytesMin,
-  type PreparedEntry,
-} from "./local-state.ts";
+import type { EntryListener } from "./local-state.ts";
 import type { MachineContext } from "./machine-context.ts";
-import { activateRemedy, idsFullError, inactiveError } from "./machine-errors.ts";
 import type { StoredEnds } from "./machine-keys.ts";
-import {
-  epochPrefix,
-  type InputHead,
-  machineKeys,
-  type ReplicaRecord,
-  stateBytesMax,
-} from "./machine-layout.ts";
+import { type InputHead, machineKeys } from "./machine-layout.ts";
 import { readCheckpoint } from "./stored-chunks.ts";
 
 /** Release 0.7.0 has accepted a state by this estimate of its memory, as a multiple of its encoded size. */
 const heapFactor = 5;
 
-/** Migration: follows a log in format 1 by running the commands in it. */
-export class InputReplica implements LocalState {
+/** Migration: follows a log in format 1 by running the commands in it. Its members mean what those of `ChangeReplica` do. */
+export class InputReplica {
+  /** Format 1 has none. */
   readonly tasks = new TaskTable();
   readonly runner: MachineRunner;
   readonly migrations: MigrationQueue;
   /** A replica that cannot run the log stops instead. */
   readonly misfit = null;
-  readonly isLogFull = false;
-  readonly isEntryDue = false;
-  /** The first error of a logged command that looks like a mistake of this process, and not like a rejection. */
-  doubtfulFailure: Error | null = null;
   head: InputHead;
   position: number;
   private readonly context: MachineContext;
   private storedHead: KeyValue;
   private tip = "";
-  /** Of each proposer's latest batch since the checkpoint. The ledger forgets them sooner. */
-  private readonly lastSerials = new Map<string, number>();
-  private logBytes = 0;
   private grownBytes = 0;
 
   /** Throws ClientError. */
@@ -72,24 +47,13 @@ export class InputReplica implements LocalState {
     context: MachineContext,
     storedHead: KeyValue,
     head: InputHead,
-    { tip, revision }: StoredEnds,
+    ends: StoredEnds,
   ): Promise<InputReplica> {
-    const { keys, prefix } = context;
     const misfit = context.findMisfit(head);
     if (misfit !== null) throw misfit;
     const replica = new InputReplica(context, storedHead, head);
     replica.charge();
-    await readCheckpoint(keys, head.checkpoint, revision, replica.runner.restore());
-    const log: KeyValue[] = [];
-    for await (const stored of keys.read({ prefix: prefix + machineKeys.log }, { revision }))
-      log.push(stored);
-    if (replica.position + log.length !== (tip?.version ?? 0)) throw keys.damagedError();
-    for (const stored of log.sort((one, other) => one.modRevision - other.modRevision)) {
-      await replica.take(stored, () => undefined);
-      if (keys.isIterationLong) await keys.nextIteration();
-    }
-    replica.tip = tip?.text() ?? "";
-    replica.charge();
+    await replica.replay(ends, () => replica.charge());
     return replica;
   }
 
@@ -127,35 +91,36 @@ export class InputReplica implements LocalState {
       : [compare.version(key).equals(this.position), compare.value(key).equals(this.tip)];
   }
 
-  get isCheckpointDue(): boolean {
-    return this.logBytes >= Math.max(logBytesMin, this.head.checkpoint.bytes / 2);
+  resume(ends: StoredEnds): Promise<boolean> {
+    return Promise.resolve(this.hasTip(ends) && ends.head !== null && this.follow(ends.head));
   }
 
-  resume({ head, tip }: StoredEnds): Promise<boolean> {
-    const isSame = (tip?.version ?? 0) === this.position && (tip?.text() ?? "") === this.tip;
-    return Promise.resolve(isSame && head !== null && this.follow(head));
+  /**
+   * Runs the stored log once more, with all that the program has set up since it opened the machine. Resolves to the new copy, which
+   * follows no further entry, and to whether it has this state. Resolves to null if the store has moved on. Throws ClientError.
+   */
+  async replayAgain(): Promise<{ readonly copy: InputReplica; readonly isSame: boolean } | null> {
+    const { context } = this;
+    const ends = await context.keys.readEnds();
+    if (!this.hasTip(ends) || ends.head?.text() !== this.storedHead.text()) return null;
+    // The copy is not charged, because it is brief.
+    if (!context.canLoad(2 * this.heapBytes))
+      throw new ClientError(
+        "too-large",
+        `${context.subject} has no memory for the second copy of its state, which its conversion needs`,
+        { remedy: "raise Node's --max-old-space-size" },
+      );
+    const digest = this.runner.digest();
+    const copy = new InputReplica(context, this.storedHead, this.head);
+    await copy.replay(ends, () => undefined);
+    return { copy, isSame: copy.runner.digest() === digest };
   }
 
   take(stored: KeyValue, onEntry: EntryListener): Promise<void> {
-    const { runner, context } = this;
-    const batch = context.keys.decode(`the key ${stored.keyText()}`, () => decodeBatch(stored.value));
-    const { proposer, serial, commands } = batch;
-    const lacking = commands.find(({ name }) => !runner.has(name));
-    if (lacking !== undefined)
-      throw context.keys.stoppedError(
-        `another replica has run the command ${lacking.name}, which version ${runner.activeVersion} of this code lacks`,
-        "deploy the code that has it",
-        "missing-command",
-      );
-    const applied = applyBatch(runner, batch, stored.modRevision);
-    this.logBytes += Math.max(stored.value.length + keyOverheadBytes, applied?.grownBytes ?? 0);
-    this.grownBytes += applied?.grownBytes ?? 0;
-    // A state that fails here must keep its former tip, so that it is neither resumed nor stored.
+    const { proposer, serial, applied } = this.apply(stored);
+    // A state that fails here must keep its former tip, so that it is not resumed.
     this.charge();
-    for (const outcome of applied?.outcomes ?? [])
-      if (outcome.kind === "threw") this.checkFailure(outcome.cause);
     this.tip = `${proposer}-${serial}`;
-    this.lastSerials.set(proposer, serial);
     this.position++;
     if (applied === null) return Promise.resolve();
     const { outcomes, firstIndex } = applied;
@@ -187,86 +152,54 @@ export class InputReplica implements LocalState {
 
   noteContact(): void {}
 
-  prepare(commands: Iterable<EncodedCommand>, attempt: Attempt): PreparedEntry | ClientError {
-    const { prefix, memory } = this.context;
-    const { proposer, serial, stampMs, replicas } = attempt;
-    const taken: Uint8Array[] = [];
-    let bytes = 0;
-    for (const command of commands) {
-      const refusal = this.findRefusal(command, replicas, stampMs);
-      if (refusal !== null && taken.length === 0) return refusal;
-      bytes += command.bytes.length;
-      if (
-        refusal !== null ||
-        taken.length === batchCommandsMax ||
-        (bytes > batchBytesMax && taken.length > 0)
-      )
-        break;
-      taken.push(command.bytes);
-    }
-    const isFull = this.head.checkpoint.stateBytes > stateBytesMax || memory.roomBytes <= 0;
-    // The attempts of an epoch share a key until one is applied, and a replica knows a later epoch only after all batches of this one.
-    const key = `${prefix}${epochPrefix(this.head.epoch)}${proposer}-${this.lastSerials.get(proposer) ?? 0}`;
-    const write = {
-      guards: [this.headGuard, compare.missing(key), compare.missing(prefix + machineKeys.pause)],
-      operations: [
-        op.put(key, encodeBatch({ proposer, serial, stampMs, isFull }, taken)),
-        op.put(prefix + machineKeys.tip, `${proposer}-${serial}`),
-      ],
-    };
-    return {
-      count: taken.length,
-      thrown: new Map(),
-      ledgerMs: Math.max(this.nowMs, stampMs),
-      write: Promise.resolve(write),
-    };
-  }
-
   query<Value>(query: (state: never) => Value): Value {
     return this.runner.query(query);
   }
 
-  /** A command is written only if no running replica would have to stop at it. */
-  private findRefusal(
-    { name, id }: EncodedCommand,
-    replicas: readonly ReplicaRecord[],
-    stampMs: number,
-  ): ClientError | null {
-    const { context, runner, head } = this;
-    if (!runner.has(name)) return inactiveError(context, `the command ${name}`, replicas);
-    if (id !== undefined && context.idRetentionMs !== idRetentionMsDefault)
-      return new ClientError(
-        "failed-precondition",
-        `${context.subject} has the format of Quorate 0.7.0, which keeps IDs for ten minutes only`,
-        { remedy: `remove the option idRetentionMs, or convert the machine: ${activateRemedy}` },
-      );
-    const lacking = replicas.find(({ commands }) => commands[head.version]?.includes(name) === false);
-    if (lacking !== undefined)
-      return new ClientError(
-        "version-inactive",
-        `replica ${lacking.replica} of ${context.subject} lacks the command ${name}`,
-        {
-          remedy: "propose it when all replicas have the new code",
-        },
-      );
-    return id === undefined || runner.ledger.hasRoom(id, stampMs, context.memory.roomBytes > 0)
-      ? null
-      : idsFullError(context);
+  private get heapBytes(): number {
+    return (
+      heapFactor * Math.max(0, this.head.checkpoint.stateBytes + this.grownBytes) + this.ledger.heapBytes
+    );
   }
 
-  /** Such a command has probably taken effect on other replicas, and a checkpoint of this one would drop it for good. */
-  private checkFailure(thrown: unknown): void {
-    if (isError(thrown) && ["TypeError", "ReferenceError"].includes(thrown.name))
-      this.doubtfulFailure ??= thrown;
-    if (thrown instanceof ReferenceError && thrown.message.endsWith("before initialization"))
-      throw this.context.keys.stoppedError(
-        `a command from its log of release 0.7.0 fails now: ${thrown.message}`,
-        "declare that before the machine is opened",
+  private hasTip({ tip }: StoredEnds): boolean {
+    return (tip?.version ?? 0) === this.position && (tip?.text() ?? "") === this.tip;
+  }
+
+  /** Loads the checkpoint, and runs the log. */
+  private async replay({ tip, revision }: StoredEnds, onGrowth: () => void): Promise<void> {
+    const { keys, prefix } = this.context;
+    await readCheckpoint(keys, this.head.checkpoint, revision, this.runner.restore());
+    onGrowth();
+    const log: KeyValue[] = [];
+    for await (const stored of keys.read({ prefix: prefix + machineKeys.log }, { revision }))
+      log.push(stored);
+    if (this.position + log.length !== (tip?.version ?? 0)) throw keys.damagedError();
+    for (const stored of log.sort((one, other) => one.modRevision - other.modRevision)) {
+      this.apply(stored);
+      onGrowth();
+      if (keys.isIterationLong) await keys.nextIteration();
+    }
+    this.position += log.length;
+    this.tip = tip?.text() ?? "";
+  }
+
+  private apply(stored: KeyValue): Batch & { readonly applied: AppliedBatch | null } {
+    const { runner, context } = this;
+    const batch = context.keys.decode(`the key ${stored.keyText()}`, () => decodeBatch(stored.value));
+    const lacking = batch.commands.find(({ name }) => !runner.has(name));
+    if (lacking !== undefined)
+      throw context.keys.stoppedError(
+        `another replica has run the command ${lacking.name}, which version ${runner.activeVersion} of this code lacks`,
+        "deploy the code that has it",
+        "missing-command",
       );
+    const applied = applyBatch(runner, batch, stored.modRevision);
+    this.grownBytes += applied?.grownBytes ?? 0;
+    return { ...batch, applied };
   }
 
   private charge(): void {
-    const stateBytes = Math.max(0, this.head.checkpoint.stateBytes + this.grownBytes);
-    this.context.chargeState(heapFactor * stateBytes + this.ledger.heapBytes);
+    this.context.chargeState(this.heapBytes);
   }
 }

@@ -1,13 +1,8 @@
 /**
- * What the parts of a shared machine need of a replica's state, in either format of the log.
+ * What a replica's state takes from the proposer, and what it reports of the entries that it applies.
  */
 
-import type { Compare } from "@quorate/etcd-api";
-import type { ClientError } from "@quorate/etcd-client/error";
-import type { KeyValue } from "@quorate/etcd-client/key-value";
-import type { CommandLedger, MachineOutcome, MigrationQueue, TaskStep, TaskTable } from "@quorate/machine";
-import type { StoredEnds } from "./machine-keys.ts";
-import type { MachineHead, ReplicaRecord } from "./machine-layout.ts";
+import type { MachineOutcome, TaskStep } from "@quorate/machine";
 import type { PendingWrite } from "./stored-chunks.ts";
 
 /** A key costs the store and an opening replica about as much as this many bytes. */
@@ -50,8 +45,6 @@ export type Attempt = {
   readonly proposer: string;
   readonly serial: number;
   readonly stampMs: number;
-  /** The replicas that serve the machine. */
-  readonly replicas: readonly ReplicaRecord[];
 };
 
 /**
@@ -66,41 +59,4 @@ export type PreparedEntry = {
   readonly ledgerMs: number;
   /** Resolves once any parts of the entry are stored, or to null if the log has moved on. Rejects with ClientError. */
   readonly write: Promise<PendingWrite | null>;
-};
-
-/** A checkpoint, and the entries after it. Its methods throw ClientError `machine-stopped`. */
-export type LocalState = {
-  readonly head: MachineHead;
-  /** How many entries the machine has had. */
-  readonly position: number;
-  readonly ledger: CommandLedger;
-  /** Format 1 has none. */
-  readonly tasks: TaskTable;
-  /** That of the latest command. */
-  readonly nowMs: number;
-  /** The active version. */
-  readonly version: number;
-  /** Why this replica's code cannot use the state; null if it can. */
-  readonly misfit: ClientError | null;
-  readonly migrations: MigrationQueue;
-  /** Hold while the store has this head, and while it has this tip. */
-  readonly headGuard: Compare;
-  readonly tipGuards: readonly Compare[];
-  readonly isCheckpointDue: boolean;
-  /** Whether commands must wait for a checkpoint. */
-  readonly isLogFull: boolean;
-  /** Whether an entry is due even without a command. */
-  readonly isEntryDue: boolean;
-  /** Applies the entries that this state lacks. Resolves to false if it must be loaded instead. */
-  resume(ends: StoredEnds, onEntry: EntryListener): Promise<boolean>;
-  /** Applies the entry that a watch has reported. */
-  take(stored: KeyValue, onEntry: EntryListener): Promise<void>;
-  /** Follows a write of the head. Returns false if the state must be loaded instead. */
-  follow(storedHead: KeyValue): boolean;
-  /** Called when the store has confirmed the state. */
-  noteContact(): void;
-  /** Returns an error if the first command cannot be logged. */
-  prepare(commands: Iterable<EncodedCommand>, attempt: Attempt): PreparedEntry | ClientError;
-  /** Returns a copy of the result. The state must have the shape of the newest version. */
-  query<Value>(query: (state: never) => Value): Value;
 };

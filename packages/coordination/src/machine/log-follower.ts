@@ -10,10 +10,13 @@ import { Watch } from "@quorate/etcd-client/watch";
 import { pause } from "@quorate/foundation";
 import { ChangeReplica } from "./change-replica.ts";
 import { InputReplica } from "./input-replica.ts";
-import type { EntryListener, LocalState } from "./local-state.ts";
+import type { EntryListener } from "./local-state.ts";
 import { type MachineContext, mayPass, probeEveryMs } from "./machine-context.ts";
 import type { StoredEnds } from "./machine-keys.ts";
 import { machineKeys } from "./machine-layout.ts";
+
+/** Only a `ChangeReplica` takes commands. An `InputReplica` serves reads until the machine is converted. */
+export type LocalState = ChangeReplica | InputReplica;
 
 export type FollowerDeps = {
   /** Learn of every change of the state, and must not throw. Before `onLoad`, any number of entries were not reported. */

@@ -38,11 +38,13 @@ export function inactiveError(
   });
 }
 
-export function idsFullError({ subject }: MachineContext): ClientError {
-  return new ClientError("busy", `${subject} has no room for more IDs until earlier ones expire`, {
-    remedy: "use shorter IDs and smaller results, or give an id only to commands that may be repeated",
-    isTransient: true,
-  });
+/** Migration: the error for a command of a machine in format 1. */
+export function unconvertedError({ subject }: MachineContext): ClientError {
+  return new ClientError(
+    "failed-precondition",
+    `${subject} has the format of Quorate 0.7.0, and can only be read until it is converted`,
+    { remedy: 'check its state, and then run "quorate machine activate" or call activate()' },
+  );
 }
 
 /** The error for a command that has changed nothing. */
@@ -87,7 +89,14 @@ export function outcomeError(
         "split it into several commands, or raise Node's --max-old-space-size",
       );
     case "ids-full":
-      return idsFullError(context);
+      return new ClientError(
+        "busy",
+        `${context.subject} has no room for more IDs until earlier ones expire`,
+        {
+          remedy: "use shorter IDs and smaller results, or give an id only to commands that may be repeated",
+          isTransient: true,
+        },
+      );
     case "id-reused":
     case "needs-time":
       return new ClientError(

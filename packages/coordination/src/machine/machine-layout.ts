@@ -16,13 +16,12 @@
  * `ENTRY` is `POSITION-PROPOSER-SERIAL`, so names alone give the order, and an import keeps it. An entry is written only if the tip is
  * that of the state on which its commands have run. Positions repeat after a restore, but names never do.
  *
- * Release 0.7.0 writes format 1, whose log has the commands' inputs. These keys differ:
+ * Migration: release 0.7.0 has stored format 1, whose log has the commands' inputs. It is only read and converted. These keys differ:
  *
  * | key | value |
  * |---|---|
  * | `log/EPOCH/NAME` | a batch of `batch.ts`. The order of the batches is that of their revisions |
- * | `running/pause` | leased: a replica of 0.7.0 is migrating the state |
- * | `running/replica/ID` | leased: the record of a replica of 0.7.0 |
+ * | `running/replica/ID` | leased: the record of a replica of 0.7.0, which prevents the conversion |
  * | `tip` | `PROPOSER-SERIAL` of the latest batch. The key's `version` counts the batches |
  */
 
@@ -40,7 +39,6 @@ export const machineKeys = {
   log: "log/",
   pass: "pass",
   running: "running/",
-  pause: "running/pause",
   replicas: "running/peer/",
   formerReplicas: "running/replica/",
   request: "running/request",
@@ -95,7 +93,7 @@ export type InputHead = CommonHead & {
   readonly format: 1;
   /** The version whose commands run. */
   readonly version: number;
-  /** The epoch of new batches. A batch is written only if the head is unchanged, so a write of the head ends an epoch. */
+  /** The epoch of the latest batches. Each write of the head has ended an epoch. */
   readonly epoch: number;
   /** The state before the first batch of an epoch, and after so many batches. */
   readonly checkpoint: Checkpoint & { readonly epoch: number; readonly batches: number };
@@ -103,8 +101,8 @@ export type InputHead = CommonHead & {
 
 export type MachineHead = ChangeHead | InputHead;
 
-/** Why a replica does not serve a machine. `diverged` and `missing-command` need format 1. */
-export type StopCause = "diverged" | "missing-command" | "wrong-version" | "other";
+/** Why a replica does not serve a machine. `missing-command` needs format 1. */
+export type StopCause = "missing-command" | "wrong-version" | "other";
 
 /** How many timers and effects are overdue, and how many have failed. An example without a failure is overdue. */
 export type TaskReport = Readonly<
@@ -120,14 +118,14 @@ export type TaskReport = Readonly<
   }[];
 };
 
-/** What a running replica reports. It must lack the field `batches`, or release 0.7.0 would wait for its votes. */
+/** What a running replica reports. */
 export type ReplicaRecord = {
   /** The `coordination.replica` of its client. */
   readonly replica: string;
   /** The newest version that its code has, and the newest with a `migrate`, or else 0. */
   readonly version: number;
   readonly migratesTo: number;
-  /** The names of its commands, for each version that its code has. In format 1, every replica must have a command. */
+  /** The names of its commands, for each version that its code has. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
   /** The effects for which it has a handler. */
   readonly effects?: readonly string[];
@@ -185,14 +183,9 @@ export function shapeOf(head: MachineHead): number {
   return head.format === 1 ? head.version : head.shape;
 }
 
-/** The prefix of an epoch's batches in format 1, after a machine's prefix. */
-export function epochPrefix(epoch: number): string {
-  return `${machineKeys.log}${sortable(epoch)}/`;
-}
-
-/** Release 0.7.0 expects the IDs to sort by epoch. */
-export function checkpointId(epoch: number, writer: string): string {
-  return `${sortable(epoch)}-${writer}`;
+/** An import recognizes a machine by the ten digits, which are an epoch in format 1. */
+export function checkpointId(writer: string): string {
+  return `${sortable(0)}-${writer}`;
 }
 
 /** The key of a chunk, after a machine's prefix. Without a number, the prefix of all chunks. */
@@ -225,7 +218,7 @@ export function readHead(text: string): MachineHead | null {
   return numbers.every(Number.isInteger) ? head : null;
 }
 
-/** Reads a record of either release. Null if another program has written the key. */
+/** Null if another program has written the key. */
 export function readReplicaRecord(text: string): ReplicaRecord | null {
   const record = {
     migratesTo: 0,

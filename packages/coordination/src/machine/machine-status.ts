@@ -76,9 +76,7 @@ export type MachineStatus = {
 /** The first machines by name, and whether there may be more. */
 export type Machines = { readonly machines: readonly MachineStatus[]; readonly hasMore: boolean };
 
-type RunningRecord = ReplicaRecord & { readonly isFormer: boolean };
-
-const stopCauses = ["diverged", "missing-command", "wrong-version"] as const;
+const stopCauses = ["missing-command", "wrong-version"] as const;
 const replicasMax = 500;
 const nearLimitShare = 0.8;
 
@@ -104,12 +102,11 @@ export function* scanMachines(
     const start = path + machineKeys.running;
     const stored = yield { from: start, to: endOf(start), limit: replicasMax, keysOnly: false };
     const records = stored
-      .flatMap(({ key, value }): RunningRecord[] => {
+      .flatMap(({ value }): ReplicaRecord[] => {
         const record = readReplicaRecord(value);
-        const isFormer = key.startsWith(path + machineKeys.formerReplicas);
         return record === null
           ? []
-          : [{ ...record, isFormer, stopped: record.stopped === null ? null : textOf(record.stopped) }];
+          : [{ ...record, stopped: record.stopped === null ? null : textOf(record.stopped) }];
       })
       .sort((one, other) => one.replica.localeCompare(other.replica, "en"));
     const name = unescapeName(path.slice(folder.length, -1));
@@ -133,7 +130,7 @@ function statusOf(
   name: string,
   head: MachineHead | null,
   tip: ReadKey | null,
-  records: readonly RunningRecord[],
+  records: readonly ReplicaRecord[],
 ): MachineStatus {
   const stops = records.flatMap(({ replica, stopped, stopCause }) => {
     const cause = stopCauses.find((known) => known === stopCause) ?? "other";
@@ -158,36 +155,23 @@ function statusOf(
     problems:
       head === null
         ? [...stops, critical("unreadable", "its key head is damaged, or from a later release")]
-        : [
-            ...stops,
-            ...stateProblems(head, records),
-            ...codeProblems(head, serving),
-            ...taskProblems(report),
-          ],
+        : [...stops, ...stateProblems(head), ...codeProblems(head, serving), ...taskProblems(report)],
   };
 }
 
-function* stateProblems(
-  { format, checkpoint }: MachineHead,
-  records: readonly RunningRecord[],
-): Generator<MachineProblem> {
+function* stateProblems({ format, checkpoint }: MachineHead): Generator<MachineProblem> {
   const share = checkpoint.stateBytes / stateBytesMax;
   if (share > 1) yield critical("full", "the state exceeds its limit, so commands that grow it are rejected");
   else if (share >= nearLimitShare)
     yield warning("near-limit", `the state uses ${Math.floor(100 * share)} % of its limit`);
-  if (format !== 1) return;
-  const former = records.filter(({ isFormer }) => isFormer).map(({ replica }) => replica);
-  const step =
-    former.length > 0
-      ? `upgrade Quorate on ${former.join(", ")}`
-      : "once all replicas are upgraded, run quorate machine activate";
-  yield warning(
-    "not-converted",
-    `it has the format of Quorate 0.7.0, in which an edited command can lose data; ${step}`,
-  );
+  if (format === 1)
+    yield critical(
+      "not-converted",
+      "it has the format of Quorate 0.7.0, so commands are rejected; to convert it, run quorate machine activate",
+    );
 }
 
-function* codeProblems(head: MachineHead, serving: readonly RunningRecord[]): Generator<MachineProblem> {
+function* codeProblems(head: MachineHead, serving: readonly ReplicaRecord[]): Generator<MachineProblem> {
   const waiting = Math.max(...serving.map(({ migratesTo }) => migratesTo));
   if (waiting <= shapeOf(head)) return;
   const lagging = serving.filter((one) => describeLag(one, waiting) !== null);

@@ -1,10 +1,10 @@
 /**
- * A replica's background work on a machine: checkpoints, the conversion from format 1, an operator's request for an activation, and
- * entries that are due without a command. The replica that has run longest makes a checkpoint, and another takes over after a silence.
+ * A replica's background work on a machine: checkpoints, an operator's request for an activation, and entries that are due without a
+ * command. The replica that has run longest makes a checkpoint, and another takes over after a silence.
  */
 
 import { retryDelayMs } from "@quorate/etcd-client/backoff";
-import { ClientError, isUnreachable, toClientError } from "@quorate/etcd-client/error";
+import { isUnreachable, toClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { op } from "@quorate/etcd-client/operation";
 import { compare } from "@quorate/etcd-client/txn";
@@ -12,8 +12,8 @@ import { pause } from "@quorate/foundation";
 import { Activation, type ActivationDeps } from "./activation.ts";
 import { ChangeReplica } from "./change-replica.ts";
 import { InputReplica } from "./input-replica.ts";
-import type { LocalState } from "./local-state.ts";
-import { activateRemedy, findLagging } from "./machine-errors.ts";
+import type { LocalState } from "./log-follower.ts";
+import { activateRemedy, findLagging, unconvertedError } from "./machine-errors.ts";
 import { type ActivationRequest, machineKeys, readRequest } from "./machine-layout.ts";
 
 /** For so long no chunk must have been stored, times the number of replicas that have run longer. */
@@ -22,7 +22,7 @@ const silenceMs = 2_000;
 /** Resolves to false if another replica has got in its way. */
 type Task = () => Promise<boolean>;
 
-/** Runs a machine's checkpoints, conversions and due entries in the background. */
+/** Runs a machine's checkpoints, activations and due entries in the background. */
 export class Maintainer {
   private readonly deps: ActivationDeps;
   private readonly activation: Activation;
@@ -30,11 +30,8 @@ export class Maintainer {
   /** The writes of the head take turns, because each would delete the other's chunks. */
   private last: Promise<unknown> = Promise.resolve();
   /** The state whose head has this code's version, or has had it. Code that disagrees must not make two replicas write for ever. */
-  private versioned: LocalState | null = null;
+  private versioned: ChangeReplica | null = null;
   private failures = 0;
-  /** Commands wait during each attempt, so one that has found the heap too small is repeated only on request. */
-  private mayConvert = true;
-  private hasReportedReplay = false;
 
   /** `onRequest` carries out an operator's request for an activation. */
   constructor(deps: ActivationDeps, onRequest: (signal: AbortSignal) => Promise<void>) {
@@ -46,7 +43,7 @@ export class Maintainer {
   /** Does what the first calls should find done, as far as the store allows that now, and starts the background work. */
   async start(): Promise<void> {
     const { follower } = this.deps;
-    for (let step = 0; step < 3 && follower.state !== null; step++) {
+    for (let step = 0; step < 3 && follower.state instanceof ChangeReplica; step++) {
       const task = this.findUrgentTask(follower.state);
       if (task === null || !(await this.run(task).catch(() => false))) break;
     }
@@ -90,43 +87,21 @@ export class Maintainer {
   }
 
   private findTask(): Task | null {
-    const { follower, replicas, headWriter } = this.deps;
+    const { follower, replicas } = this.deps;
     const { state } = follower;
     if (state === null || !follower.isFollowing) return null;
     this.warn(state);
     const { request } = replicas;
     if (request !== null && this.isAddressed(request)) return () => this.respond(request);
-    if (state instanceof ChangeReplica && state.isCheckpointDue)
-      return () =>
-        this.afterSilence(
-          state,
-          () => state.isCheckpointDue,
-          () => headWriter.trim(state),
-        );
-    const urgent = this.findUrgentTask(state);
-    if (
-      urgent !== null ||
-      !(state instanceof InputReplica) ||
-      !this.mayStore(state) ||
-      !state.isCheckpointDue
-    )
-      return urgent;
-    return () =>
-      this.afterSilence(
-        state,
-        () => this.mayStore(state),
-        () => this.activation.trimInputs(state),
-      );
+    // A checkpoint would make a wrong replay permanent, so only an activation stores a state of format 1.
+    if (state instanceof InputReplica) return null;
+    return state.isCheckpointDue ? () => this.trimAfterSilence(state) : this.findUrgentTask(state);
   }
 
-  private findUrgentTask(state: LocalState): Task | null {
-    const { context, replicas, proposer, headWriter } = this.deps;
+  private findUrgentTask(state: ChangeReplica): Task | null {
+    const { replicas, proposer, headWriter } = this.deps;
     if (replicas.lease === null) return null;
-    if (state instanceof InputReplica)
-      return context.coordinator.memberReleases === "current" && this.mayStore(state) && this.mayConvert
-        ? () => this.convert(state)
-        : null;
-    if (state instanceof ChangeReplica && state.misfit === null && this.versioned !== state) {
+    if (state.misfit === null && this.versioned !== state) {
       const { version, head } = state;
       if (version !== head.version)
         return async () => {
@@ -139,36 +114,12 @@ export class Maintainer {
     return state.isEntryDue && !state.isLogFull ? () => proposer.proposeNothing().then(() => true) : null;
   }
 
-  /** A checkpoint would make a wrong replay permanent, so only an activation stores a state whose replay is in doubt. */
-  private mayStore(state: InputReplica): boolean {
-    const { context, replicas } = this.deps;
-    const cause = state.doubtfulFailure;
-    if (replicas.hasFormer) return false;
-    if (cause === null || this.hasReportedReplay) return cause === null;
-    this.hasReportedReplay = true;
-    const problem = `${context.subject} is not converted, because a command from its log of release 0.7.0 throws here: ${String(cause)}`;
-    const remedy = `if that command had taken effect, its data are missing now: set up all that it uses before the machine is opened, and restart; otherwise run "quorate machine activate"`;
-    context.report(new ClientError("failed-precondition", problem, { remedy, cause }));
-    return false;
-  }
-
-  private async convert(state: InputReplica): Promise<boolean> {
-    try {
-      return await this.exclusively(() => this.activation.convert(state));
-    } catch (error) {
-      if (toClientError(error).code !== "too-large") throw error;
-      this.mayConvert = false;
-      this.deps.context.report(error);
-      return true;
-    }
-  }
-
-  /** Runs a write of the head if it is still needed when no other replica is storing a checkpoint. */
-  private async afterSilence(state: LocalState, isNeeded: () => boolean, write: Task): Promise<boolean> {
-    const { context, follower, replicas } = this.deps;
+  /** Stores a checkpoint if that is still due when no other replica is storing one. */
+  private async trimAfterSilence(state: ChangeReplica): Promise<boolean> {
+    const { context, follower, replicas, headWriter } = this.deps;
     const { keys, prefix } = context;
     const { head } = state;
-    const isOver = (): boolean => follower.state !== state || state.head !== head || !isNeeded();
+    const isOver = (): boolean => follower.state !== state || state.head !== head || !state.isCheckpointDue;
     const rank = (): number => {
       const at = replicas.serving.findIndex(({ isSelf }) => isSelf);
       return Math.min(3, at === -1 ? 3 : at) + Math.min(1, this.failures);
@@ -190,15 +141,13 @@ export class Maintainer {
       if (latest === seen) break;
       seen = latest;
     }
-    return this.exclusively(() => (isOver() ? Promise.resolve(true) : write()));
+    return this.exclusively(() => (isOver() ? Promise.resolve(true) : headWriter.trim(state)));
   }
 
   private isAddressed(stored: KeyValue): boolean {
     const request = readRequest(stored.text());
     if (request === null || request.failure !== undefined) return false;
-    const able = this.deps.replicas.serving.find(
-      ({ isFormer, version }) => !isFormer && version >= request.version,
-    );
+    const able = this.deps.replicas.serving.find(({ version }) => version >= request.version);
     return able?.isSelf === true;
   }
 
@@ -229,15 +178,10 @@ export class Maintainer {
 
   private warn(state: LocalState): void {
     const { context, replicas } = this.deps;
-    const { code, subject, coordinator } = context;
-    if (replicas.hasFormer || state.misfit !== null) return;
-    if (state instanceof InputReplica && coordinator.caller.settings.isEmbedded !== true)
-      context.warn(
-        "format",
-        `${subject} still has the format of Quorate 0.7.0, in which an edited command can lose data; to convert it, ${activateRemedy}`,
-      );
+    const { code, subject } = context;
+    if (state instanceof InputReplica) context.warn("format", unconvertedError(context).message);
     else if (
-      state instanceof ChangeReplica &&
+      state.misfit === null &&
       state.code !== code.newest &&
       findLagging(context, replicas.serving) === null
     )

@@ -12,10 +12,13 @@ import { pause, setDeadline } from "@quorate/foundation";
 import { noBytes } from "@quorate/foundation/bytes";
 import { decodeOutcomes, type MachineOutcome, outcomeLifetimeMs, type TaskStep } from "@quorate/machine";
 import { busyError } from "../errors.ts";
+import type { ChangeReplica } from "./change-replica.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
-import type { AppliedEntry, EncodedCommand, LocalState, PreparedEntry } from "./local-state.ts";
-import type { LogFollower } from "./log-follower.ts";
+import { InputReplica } from "./input-replica.ts";
+import type { AppliedEntry, EncodedCommand, PreparedEntry } from "./local-state.ts";
+import type { LocalState, LogFollower } from "./log-follower.ts";
 import { type MachineContext, mayPass } from "./machine-context.ts";
+import { unconvertedError } from "./machine-errors.ts";
 import type { RunningReplicas } from "./running-replicas.ts";
 import { Turn } from "./turn.ts";
 
@@ -122,7 +125,7 @@ export class Proposer {
     });
   }
 
-  /** Writes the entry that {@link LocalState.isEntryDue} asks for. Throws ClientError. */
+  /** Writes the entry that {@link ChangeReplica.isEntryDue} asks for. Throws ClientError. */
   async proposeNothing(): Promise<void> {
     const timeoutMs = this.context.coordinator.caller.settings.requestTimeoutMs;
     await this.propose({ name: "", id: undefined, bytes: noBytes, timeoutMs, signal: undefined });
@@ -210,6 +213,7 @@ export class Proposer {
     const { follower, replicas, turn, clusterClock } = this;
     const { state } = follower;
     if (state === null || !follower.isFollowing) return follower.sync();
+    if (state instanceof InputReplica) return this.confirm(unconvertedError(this.context));
     if (state.misfit !== null) return this.confirm(state.misfit);
     // A replica that has opened the machine at the store's quota has no name yet.
     if (replicas.proposer === "") return this.awaitName();
@@ -224,15 +228,17 @@ export class Proposer {
     return this.attempt(state, stampMs);
   }
 
-  private async attempt(state: LocalState, stampMs: number): Promise<void> {
+  private async attempt(state: ChangeReplica, stampMs: number): Promise<void> {
     const { follower, replicas, turn } = this;
     const { coordinator, prefix } = this.context;
     const startMs = coordinator.clock.now();
     const [serial, position] = [++this.serial, state.position + 1];
     const calls: Call[] = [];
-    const attempt = { proposer: replicas.proposer, serial, stampMs, replicas: replicas.serving };
-    const prepared = state.prepare(collect(this.calls, calls), attempt);
-    if (prepared instanceof ClientError) return this.confirm(prepared, calls);
+    const prepared = state.prepare(collect(this.calls, calls), {
+      proposer: replicas.proposer,
+      serial,
+      stampMs,
+    });
     calls.length = prepared.count;
     const { thrown, ledgerMs } = prepared;
     this.forgetEnded();
@@ -264,9 +270,9 @@ export class Proposer {
   }
 
   /** Fails calls without an entry, once the reason is known to be no older than they are. */
-  private async confirm(reason: ClientError, affected: Iterable<Call> = this.calls): Promise<void> {
+  private async confirm(reason: ClientError): Promise<void> {
     const { follower, replicas, context } = this;
-    const confirmed = [...affected].filter(({ isConfirmed }) => isConfirmed);
+    const confirmed = [...this.calls].filter(({ isConfirmed }) => isConfirmed);
     if (confirmed.length > 0) return this.fail(confirmed, reason);
     const waiting = [...this.calls];
     await Promise.all([
@@ -287,10 +293,9 @@ export class Proposer {
     await this.context.until(() => this.isIdle || checks++ > 0, 250);
   }
 
-  private findObstacle(state: LocalState, stampMs: number | null): ClientError | null {
+  private findObstacle(state: ChangeReplica, stampMs: number | null): ClientError | null {
     const busy = (reason: string): ClientError => busyError(`${this.context.subject} ${reason}`);
     if (stampMs === null) return busy("is waiting for other replicas to report their clocks");
-    if (state.head.format === 1 && this.replicas.isPaused) return busy("is being migrated to a new version");
     return state.isLogFull ? busy("is waiting for its replicas to make a checkpoint") : null;
   }
 }

@@ -20,8 +20,6 @@ import { machineKeys, type ReplicaRecord, readReplicaRecord, type TaskReport } f
 /** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
   readonly isSelf: boolean;
-  /** Whether it runs release 0.7.0. */
-  readonly isFormer: boolean;
   readonly createRevision: number;
   readonly seenMs: number;
 };
@@ -31,15 +29,10 @@ const decoder = new TextDecoder();
 /** Publishes this replica's record, and reads those of the machine's other replicas. */
 export class RunningReplicas {
   readonly mirror: Mirror;
-  /** All replicas that have a record, including stopped ones, oldest first. */
-  all: readonly RunningReplica[] = [];
   /** Names this replica in the log. The name includes the revision of the first record, because processes can draw the same random numbers. */
   proposer = "";
   /** The replicas that serve the machine, oldest first. */
   serving: readonly RunningReplica[] = [];
-  /** Whether a replica of release 0.7.0 has a record, and whether one is migrating the state. */
-  hasFormer = false;
-  isPaused = false;
   /** An operator's request for an activation. */
   request: KeyValue | null = null;
   /** The lease of this replica's record; null while it has none. */
@@ -107,22 +100,21 @@ export class RunningReplicas {
       const key = decoder.decode(bytes);
       const record = keyValue && readReplicaRecord(keyValue.text());
       const isSelf = key === this.key;
-      if (key === prefix + machineKeys.pause) this.isPaused = keyValue !== null;
-      else if (key === prefix + machineKeys.request) this.request = keyValue;
-      else if (keyValue === null || record === null) {
+      if (key === prefix + machineKeys.request) this.request = keyValue;
+      if (!key.startsWith(prefix + machineKeys.replicas)) continue;
+      if (keyValue === null || record === null) {
         if (this.byKey.delete(key) && isSelf) this.publish();
       } else {
         const { createRevision } = keyValue;
-        const isFormer = key.startsWith(prefix + machineKeys.formerReplicas);
-        this.byKey.set(key, { ...record, isSelf, isFormer, createRevision, seenMs: coordinator.clock.now() });
+        this.byKey.set(key, { ...record, isSelf, createRevision, seenMs: coordinator.clock.now() });
         // The writer cannot tell an old record from a slow clock, so it needs a new one.
         const isAhead = record.wallMs > this.writtenWallMs + clockSkewMsMax / 2;
-        if (!isSelf && !isFormer && (isAhead || keyValue.version === 1)) this.publish();
+        if (!isSelf && (isAhead || keyValue.version === 1)) this.publish();
       }
     }
-    this.all = [...this.byKey.values()].sort((one, other) => one.createRevision - other.createRevision);
-    this.serving = this.all.filter(({ stopped }) => stopped === null);
-    this.hasFormer = this.all.some(({ isFormer }) => isFormer);
+    this.serving = [...this.byKey.values()]
+      .filter(({ stopped }) => stopped === null)
+      .sort((one, other) => one.createRevision - other.createRevision);
     this.context.notify();
   }
 

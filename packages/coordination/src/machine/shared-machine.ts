@@ -30,8 +30,8 @@ import { type Coordinator, checkErrorListener, type ErrorListener } from "../coo
 import { explain } from "../errors.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { HeadWriter } from "./head-writer.ts";
-import type { AppliedEntry, LocalState } from "./local-state.ts";
-import { LogFollower } from "./log-follower.ts";
+import type { AppliedEntry } from "./local-state.ts";
+import { type LocalState, LogFollower } from "./log-follower.ts";
 import { migratesToOf } from "./machine-code.ts";
 import { MachineContext } from "./machine-context.ts";
 import { inactiveError, outcomeError } from "./machine-errors.ts";
@@ -208,8 +208,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     const follower = new LogFollower(context, {
       onEntry: (entry) => this.noteEntry(entry),
       onLoad: (state) => this.noteLoad(state),
-      // A replica of release 0.7.0 could not open the present format.
-      create: () => headWriter.create(replicas.hasFormer || coordinator.memberReleases === "mixed" ? 1 : 2),
+      create: () => headWriter.create(),
     });
     const clusterClock = new ClusterClock(context, replicas);
     const proposer = new Proposer(context, follower, replicas, clusterClock);
@@ -237,7 +236,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
    * The call retries until its timeout. If its error then has the `outcome` `unknown`, repeat it with the same `id`.
    * @throws ClientError `command-failed` if the command threw and so changed nothing, with that error as `cause`; `version-inactive` if
    * the command needs a `migrate` that has not run; `too-large` if the input or the result exceeds 1 MiB, or the command would grow a full
-   * state; `failed-precondition` if this replica's clock is ahead of the others', on etcd; `invalid`; `busy`
+   * state; `failed-precondition` if a machine of release 0.7.0 is not converted yet, or if this replica's clock is ahead of the others', on
+   * etcd; `invalid`; `busy`
    */
   propose<Name extends keyof Commands & string>(
     name: Name,
@@ -301,7 +301,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
    * Runs this code's `migrate`, and so makes its version active on all replicas. Commands wait meanwhile. It also converts a machine of
    * release 0.7.0. Call it when a deploy is complete, and never at a replica's start: older code cannot use the machine afterwards. It does
    * nothing if the version is active. By default, only its single requests have a timeout.
-   * @throws ClientError `version-inactive` if a running replica lacks the version or `migrate` fails; the former version then stays active
+   * @throws ClientError `version-inactive` if a running replica lacks the version, if `migrate` fails, or if a second replay of a log of
+   * 0.7.0 gives another state; the former version then stays active
    */
   async activate(options: MachineCallOptions = {}): Promise<void> {
     checkOptions("activate", options, callRules);

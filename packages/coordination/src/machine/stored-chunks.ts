@@ -64,8 +64,6 @@ export class ChunkWriter {
 }
 
 export type CheckpointTarget = {
-  /** In format 1 the epoch, and otherwise 0. */
-  readonly epoch: number;
   /** The ID of the checkpoint that the head names, if there is a head. */
   readonly present: string | null;
   readonly guards: readonly Compare[];
@@ -79,9 +77,9 @@ export type CheckpointTarget = {
 export async function writeCheckpoint(
   keys: MachineKeys,
   reader: CheckpointReader,
-  { epoch, present, guards, signal }: CheckpointTarget,
+  { present, guards, signal }: CheckpointTarget,
 ): Promise<(PendingWrite & { readonly checkpoint: Checkpoint }) | null> {
-  const id = checkpointId(epoch, keys.uniqueName());
+  const id = checkpointId(keys.uniqueName());
   const deleteExcept = (...ids: readonly string[]): Operation<unknown>[] => {
     const all = keys.prefix + machineKeys.checkpoints;
     const kept = ids.map((one) => keys.prefix + chunkKey(one)).sort();

@@ -77,7 +77,7 @@ export class MachineMetrics implements PlugIn {
       );
     metricSet.gauge(
       "quorate_machine_problem",
-      "1 for each current problem of a machine. The problem is stopped-diverged, stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, tasks-fail, tasks-overdue, near-limit, full or unreadable.",
+      "1 for each current problem of a machine. The problem is stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, tasks-fail, tasks-overdue, near-limit, full or unreadable.",
       () => this.machines().flatMap(problemSeries),
     );
   }

@@ -14,40 +14,20 @@ type Advice = (
   replicas: string,
 ) => Pick<Draft, "rule" | "severity" | "title" | "cause" | "remedy">;
 
-const sameCode = "give all replicas the same deterministic code for each command";
-const convert = "once all replicas are upgraded: quorate machine activate NAME";
 const shrink = [
   "propose commands that remove data; the state is measured again at the next checkpoint",
   "keep large values outside the machine, or split it into several machines",
 ];
 
-/** By the metric's label `problem`, worst first. Only a member of release 0.7.0 reports `disputed`. Any other kind is ignored. */
+/** By the metric's label `problem`, worst first. Any other kind is ignored. */
 const advice: Readonly<Record<string, Advice>> = {
-  disputed: (machine) => ({
-    rule: "diverged-machine",
-    severity: "critical",
-    title: `the replicas of ${machine} have different states`,
-    cause: "in the format of Quorate 0.7.0 every replica runs each command, and no result has a majority",
-    remedy: [
-      sameCode,
-      "restart the replicas with that code; each runs the log again, so results may change",
-      convert,
-    ],
-  }),
-  "stopped-diverged": (machine, replicas) => ({
-    rule: "diverged-machine",
-    severity: "critical",
-    title: `${machine} has diverged on ${replicas}`,
-    cause:
-      "in the format of Quorate 0.7.0 every replica runs each command, and the state there differed from the majority's",
-    remedy: [sameCode, `restart ${replicas}, to load the majority's state`, convert],
-  }),
   "stopped-missing-command": (machine, replicas) => ({
     rule: "stopped-machine",
     severity: "critical",
     title: `${machine} has stopped on ${replicas}, for lack of a command`,
-    cause: "in the format of Quorate 0.7.0 every replica runs each command, and the code there lacks one",
-    remedy: [`deploy the code that has the command to ${replicas}`, convert],
+    cause:
+      "in the format of Quorate 0.7.0 a replica runs the logged commands again, and the code there lacks one",
+    remedy: [`deploy the code that has the command to ${replicas}`],
   }),
   "stopped-wrong-version": (machine, replicas) => ({
     rule: "stopped-machine",
@@ -71,6 +51,16 @@ const advice: Readonly<Record<string, Advice>> = {
     remedy: [
       "upgrade the members to the replicas' release",
       "if another program has changed the keys: restore a backup",
+    ],
+  }),
+  "not-converted": (machine) => ({
+    rule: "unconverted-machine",
+    severity: "critical",
+    title: `${machine} still has the format of Quorate 0.7.0`,
+    cause: "a machine in that format can only be read, so its commands are rejected",
+    remedy: [
+      "edit no command until the machine is converted, because the conversion runs the logged ones again",
+      "check the state that the application reads, and then: quorate machine activate NAME",
     ],
   }),
   full: (machine) => ({
@@ -132,14 +122,6 @@ const advice: Readonly<Record<string, Advice>> = {
     cause:
       "a migration runs only on request; until then the former version's commands run, and a rollback works",
     remedy: ["once the deploy is complete: quorate machine activate NAME"],
-  }),
-  "not-converted": (machine) => ({
-    rule: "unconverted-machine",
-    severity: "warning",
-    title: `${machine} still has the format of Quorate 0.7.0`,
-    cause:
-      "its log holds inputs, which every start runs again, so an edited command can lose acknowledged data",
-    remedy: ["edit no command until the machine is converted", convert],
   }),
 };
 

@@ -15,9 +15,7 @@ const afterMsMax = 100 * 366 * 24 * 3_600_000;
 
 const rejecting = (name: string): PropertyDescriptor => ({
   value(): never {
-    throw new Error(
-      `${name} works only in cluster.machine, and not with startMember; a machine that Quorate 0.7.0 has created must first be converted, by "quorate machine activate"`,
-    );
+    throw new Error(`${name} works only in cluster.machine, and not with startMember`);
   },
 });
 const rejections = {

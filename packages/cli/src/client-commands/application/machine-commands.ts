@@ -51,7 +51,7 @@ export function addMachineCommands(program: Command, io: CommandIo): void {
     name: "list",
     usage: "",
     summary: "list the state machines, with their versions, sizes, replicas and problems",
-    details: `VERSION is the active version. FORMAT is 0.7.0 until a machine of that release is converted. STATE is the size at the latest
+    details: `VERSION is the active version. FORMAT is 0.7.0 for a machine of that release, which can only be read until it is converted. STATE is the size at the latest
 checkpoint, and LOG counts the batches of commands since then. Each replica that has the machine open follows, with the newest version of its code. A replica that has died is listed
 until its lease expires.`,
     examples: ["quorate machine list", "quorate machine list -w json"],
@@ -124,7 +124,7 @@ are shortened; -w json has them whole, in the form of 'machine get'. A machine i
     summary: "run a machine's waiting migration, or convert it from the format of 0.7.0",
     details: `Run it when a deploy is complete and will not be rolled back: older code cannot use the machine afterwards. A running replica
 does the work, and commands wait meanwhile. If a running replica lacks the new version or runs Quorate 0.7.0, the command fails and
-names it. If there is nothing to do, it succeeds.`,
+names it. A conversion runs the logged commands again, and fails if that gives another state than the replica has. If there is nothing to do, it succeeds.`,
     examples: ["quorate machine activate shop"],
     flags: { timeout: duration(120_000, "withdraw the request after this time"), ...prefixFlags },
     async run(input, context) {

@@ -19,9 +19,6 @@ const alarmTexts = [
   ],
 ] as const;
 
-/** The first protocol version of a release whose shared machines log changes. */
-const changeLogProtocol = 8;
-
 /** One member of a {@link ClusterStatus}. Replicas that act as clients are not listed. */
 export type ReplicaStatus = {
   /** The member's `name`. */
@@ -153,16 +150,6 @@ function describeFullVolumes(
   return [
     `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume`,
   ];
-}
-
-/** A stopped member may return with an earlier release, so only a running one proves its own. */
-export function releasesOf(member: Member<unknown>): NonNullable<HoldNotice["releases"]> {
-  const others = member.status().peers.filter(({ id }) => id !== member.id);
-  if (others.some(({ protocolVersion }) => (protocolVersion ?? changeLogProtocol) < changeLogProtocol))
-    return "mixed";
-  return others.every((peer) => peer.protocolVersion !== null && stateOf(peer) === "running")
-    ? "current"
-    : "unknown";
 }
 
 export function stateOf({ health, placement }: PeerStatus): ReplicaStatus["state"] {

@@ -18,13 +18,7 @@ import type { RunRecord } from "../directory/data-fate.ts";
 import { type EndedProcess, freeHolds } from "../holds/free-holds.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import { isTag } from "../holds/process-leases.ts";
-import {
-  type ClusterStatus,
-  releasesOf,
-  stateOf,
-  statusOf,
-  withoutMember,
-} from "../protocol/cluster-status.ts";
+import { type ClusterStatus, stateOf, statusOf, withoutMember } from "../protocol/cluster-status.ts";
 import { ClientRole } from "./client-role.ts";
 import { findUnreported } from "./unreported-schedules.ts";
 
@@ -376,7 +370,6 @@ export class Replica {
         holds: {
           tokenFloor: this.tokenFloor,
           resumedAtMs: member.life?.resumedAtMs(),
-          releases: releasesOf(member),
           ...prospects,
         },
       },
