@@ -106,7 +106,10 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     const text = await sees("Machines", /waiting/);
     assert.match(text, /<b>a\/"1"<\/b>\S*\[31m\S+\s+1\s+\d+ B of 64 MB\s+3 batches since the checkpoint/);
     assert.match(text, /web-2 version 1 stopped\s+✕ web-2: .* has stopped on this replica/);
-    assert.match(text, /it has the format of Quorate 0\.7\.0, so commands are rejected.*quorate machine activate/);
+    assert.match(
+      text,
+      /it has the format of Quorate 0\.7\.0, so commands are rejected.*quorate machine activate/,
+    );
     assert.match(text, /web-2: has version 1, so version 2 cannot become active/);
     assert.match(text, /later\s+none\s+✕ its key head is damaged/);
     assert.equal(await browser.evaluate('document.querySelector("[data-kind=Machines] b")'), null);

@@ -14,7 +14,7 @@ import {
   decodeOutcomes,
   readValue,
 } from "@quorate/machine";
-import { type Effect, keyOverheadBytes } from "./local-state.ts";
+import type { Effect } from "./applied-entry.ts";
 import type { MachineKeys } from "./machine-keys.ts";
 import {
   type ChangeHead,
@@ -27,6 +27,9 @@ import {
   positionPrefix,
 } from "./machine-layout.ts";
 import { ChunkWriter, chunkBytes, type PendingWrite, readCheckpoint } from "./stored-chunks.ts";
+
+/** A key costs the store and an opening replica about as much as this many bytes. */
+const keyOverheadBytes = 256;
 
 /** An entry, with its name and its size. */
 export type StoredEntry = { readonly name: string; readonly bytes: number; readonly entry: DecodedEntry };

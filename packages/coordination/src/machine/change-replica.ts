@@ -18,19 +18,12 @@ import {
   type Migration,
   MigrationQueue,
   queryWithFields,
+  type TaskStep,
   type TaskTable,
 } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
+import type { EntryListener } from "./applied-entry.ts";
 import { ChangeLog, effectsOf, readEntry } from "./change-log.ts";
-import {
-  type Attempt,
-  batchBytesMax,
-  batchCommandsMax,
-  type EncodedCommand,
-  type EntryListener,
-  logBytesMin,
-  type PreparedEntry,
-} from "./local-state.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import type { StoredEnds } from "./machine-keys.ts";
 import {
@@ -40,7 +33,42 @@ import {
   machineKeys,
   stateBytesMax,
 } from "./machine-layout.ts";
+import type { PendingWrite } from "./stored-chunks.ts";
 
+/** A command from `encodeCommand`. One without a name and bytes takes its `step`, or does nothing. */
+export type EncodedCommand = {
+  readonly name: string;
+  readonly id: string | undefined;
+  readonly bytes: Uint8Array;
+  readonly step?: TaskStep;
+};
+
+/** Who proposes an entry, and when. */
+type Attempt = {
+  readonly proposer: string;
+  readonly serial: number;
+  readonly stampMs: number;
+};
+
+/**
+ * An entry for the first `count` commands. Of all entries that a proposer prepares without applying one of them, at most one can enter
+ * the log.
+ */
+export type PreparedEntry = {
+  readonly count: number;
+  /** What the commands have thrown, by their positions. */
+  readonly thrown: ReadonlyMap<number, unknown>;
+  /** The ledger's time is at least this once it has the entry. */
+  readonly ledgerMs: number;
+  /** Resolves once any parts of the entry are stored, or to null if the log has moved on. Rejects with ClientError. */
+  readonly write: Promise<PendingWrite | null>;
+};
+
+/** No checkpoint is due for a shorter log. */
+const logBytesMin = 256 * 1024;
+/** An entry takes no further command after so many bytes or commands. */
+const batchBytesMax = 256 * 1024;
+const batchCommandsMax = 1_000;
 /** Commands run for this long before their entry is written. */
 const batchMsMax = 10;
 /** The log may exceed twice its due size by this much while a checkpoint is made. */

@@ -18,7 +18,7 @@ import {
   MigrationQueue,
   TaskTable,
 } from "@quorate/machine";
-import type { EntryListener } from "./local-state.ts";
+import type { EntryListener } from "./applied-entry.ts";
 import type { MachineContext } from "./machine-context.ts";
 import type { StoredEnds } from "./machine-keys.ts";
 import { type InputHead, machineKeys } from "./machine-layout.ts";

@@ -28,9 +28,9 @@ import type {
 } from "@quorate/machine/define";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
+import type { AppliedEntry } from "./applied-entry.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { HeadWriter } from "./head-writer.ts";
-import type { AppliedEntry } from "./local-state.ts";
 import { type LocalState, LogFollower } from "./log-follower.ts";
 import { migratesToOf } from "./machine-code.ts";
 import { MachineContext } from "./machine-context.ts";
