@@ -41,7 +41,7 @@ export function describeReleasedManual(
     await install(folder);
     // An upgraded project need not have this optional package.
     rmSync(join(folder, "node_modules/esbuild"), { force: true });
-    for (const library of ["fastify", "@verrou", "ws"])
+    for (const library of ["fastify", "@verrou"])
       symlinkSync(join(root, "node_modules", library), join(folder, "node_modules", library));
     extractCommit(release, folder, ["*.md", "examples"]);
     for (const one of applied) applyEdit(folder, one);

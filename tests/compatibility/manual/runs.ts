@@ -318,7 +318,7 @@ export const runs: readonly Run[] = [
       const { httpPorts } = await startReplicas(manual, context, "chat-room", 3);
       const sockets = httpPorts.map((port) => new WebSocket(`ws://127.0.0.1:${port}/lobby`));
       const messages = sockets.map(
-        async (socket) => ((await once(socket, "message")) as [MessageEvent])[0].data,
+        async (socket) => ((await once(socket, "message")) as [{ data: string }])[0].data,
       );
       await Promise.all(sockets.map((socket) => once(socket, "open")));
       sockets[0]?.send("hello");
