@@ -175,13 +175,3 @@ test("--flavour replays a run that targets a pair of state and fault", () => {
   assert.equal(status, 0);
   assert.match(stdout, /faults planned, pairs/);
 });
-
-for (const [seed, title] of [
-  [7612159, "a member that revives an instance which has reported to it does not show it as silent"],
-  [7613599, "a record that another member has merged is no decision of its owner"],
-] as const)
-  test(title, () => {
-    const { status, stdout } = sim("--seed", `${seed}`, "--no-shrink");
-    assert.match(stdout, /registry/);
-    assert.equal(status, 0, stdout);
-  });

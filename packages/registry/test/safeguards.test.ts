@@ -284,3 +284,24 @@ describe("flap damping", () => {
     });
   }
 });
+
+test("a member that revives an instance which has reported to it does not show it as silent", async () => {
+  // Its first check expires, and the report that overrules the removal is for the second.
+  const withTwoChecks = (id: string): Registration => {
+    const [check = assert.fail()] = reporting(id, 3000).checks;
+    const second = { ...check, id: "second", probe: { kind: "ttl", ttlMs: 60_000 } } as const;
+    return { ...reporting(id), checks: [{ ...check, removeAfterMs: 2000 }, second] };
+  };
+  const service = await Service.start(withTwoChecks, "abcd");
+  const { cluster } = service;
+  const isSilent = (): boolean | undefined => cluster.node(2).instance("default", "a")?.checks[0]?.isSilent;
+  await service.run(4000, "bcd");
+  assert.equal(isSilent(), true);
+  const key = keyOf({ namespace: "default", id: "a" });
+  await cluster.clock.run(
+    cluster.node(2).report([{ key, fence: null, check: "second", status: "passing", output: null }]),
+  );
+  await service.run(2000, "bcd");
+  assert.ok(cluster.member(1).events.some(({ kind }) => kind === "removed"));
+  assert.equal(isSilent(), false);
+});

@@ -218,3 +218,42 @@ test("full volumes: a snapshot that found no room is replaced when a grown store
     },
   ),
 );
+
+test(
+  "full volumes: a deletion does not grow the database of a leader that is sending a snapshot",
+  options,
+  () =>
+    simulate(
+      async ({ round, user, all, leader, followers: [absent = assert.fail(), other = assert.fail()] }) => {
+        const infrastructure = infrastructureOf(round.testbed);
+        await absent.stop("kill");
+        for (let key = 0; key < 28; key++) await user.put(`fill/${key}`, 8192, leader);
+        // Without room, the leader compacts its log beyond the absent member's last entry.
+        await whileFilled(round, [leader, other], { appetite: "sudden", leftBytes: 64 * 1024 }, () =>
+          round.sleep(3000),
+        );
+        await round.sleep(1000);
+        const sending = Promise.withResolvers<() => void>();
+        const unfollow = infrastructure.followEvents(leader, ({ kind }) => {
+          if (kind === "snapshot-begun") sending.resolve(infrastructure.pause(absent));
+        });
+        absent.start();
+        const resume = await sending.promise;
+        unfollow();
+        await round.sleep(2000);
+
+        // The snapshot pins the pages that the deletion's commit would reuse, and the file never shrinks.
+        const client = round.client(round.startApplication("operator"), "root", {
+          endpoints: [leader.clientUrl],
+        });
+        const { dbSize } = await client.maintenance.status();
+        await user.deleteFill(leader);
+        infrastructure.fillVolume(leader, 40 * 1024);
+        await round.sleep(3000);
+        assert.equal((await client.maintenance.status()).dbSize, dbSize);
+        resume();
+        infrastructure.freeVolume(leader);
+        await user.expectWrites("XF5", all);
+      },
+    ),
+);

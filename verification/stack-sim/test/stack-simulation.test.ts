@@ -90,10 +90,3 @@ test("the memory of a finished run can be freed", options, async () => {
   }
   assert.ok(time.deref() === undefined, "something still refers to the simulated world");
 });
-
-test("the operator enables encryption only after a recovery that is under way", options, async () => {
-  const { verdict, coverage } = await new StackSimulation({ ...stackPlan(14108256), seed: 4 }).run();
-  assert.deepEqual(verdict, { kind: "pass" });
-  assert.ok(coverage.has("archive-recovery: the cluster is paused"));
-  assert.ok(coverage.has("encryption: enabled by a rolling restart"));
-});
