@@ -5,19 +5,19 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { freePorts, Subprocess } from "@quorate/testkit";
-import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
-import { readDependencies } from "../../scripts/package/workspace.ts";
+import { readApiList } from "../../scripts/package/api-list.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeCommonJsProject } from "./commonjs-project.ts";
+import { describeLeanInstallation } from "./lean-installation.ts";
 import { describeOtherPlatforms } from "./other-platforms.ts";
-import { adapterHosts, context, findTarball, linkPeers, node, unpack } from "./projects.ts";
+import { adapterHosts, context, findTarball, linkPeers, packedPaths, unpack } from "./projects.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
 
@@ -28,43 +28,10 @@ const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as
 };
 const { project, env, isShort, fullTarball } = context;
 
-/** The paths in the packed file. */
-let packed: string[] = [];
-
-before(async () => {
-  await findTarball();
-  const { stdout } = await exec("tar", ["-tzf", fullTarball()]);
-  packed = stdout
-    .trim()
-    .split("\n")
-    .map((path) => path.replace(/^package\//, ""));
-});
+before(findTarball);
 
 /** The oldest supported Node version. */
 const oldest = "26.0.0";
-
-test("the manifest names the dependencies of the workspace, which applications may import", () => {
-  for (const kind of ["dependencies", "optionalDependencies"] as const)
-    assert.deepEqual(manifest[kind], readDependencies(root, kind));
-});
-
-test("the manifest gives TypeScript's node10 resolution the types of every export", () => {
-  const { types, typesVersions, exports } = manifest;
-  assert.deepEqual({ types, typesVersions }, packageTypes(exports as Record<string, unknown>));
-});
-
-test("the package contains only runtime files, types, licence and README", () => {
-  const expected =
-    /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.c?js|dist\/(?:THIRD-PARTY-NOTICES\.txt|inlined-dependencies\.json|embedded\.cdx\.json|types\/package\.json)|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
-  assert.deepEqual(
-    packed.filter((path) => !expected.test(path)),
-    [],
-  );
-  for (const { output } of readApiList(root)) {
-    assert.ok(packed.includes(`dist/${output}.js`), output);
-    assert.ok(packed.includes(`dist/types/${output}.d.ts`), output);
-  }
-});
 
 const counter = `
 import { startMember, startServer, connect } from "quorate";
@@ -140,90 +107,12 @@ async function useCommand(
   }
 }
 
-/** The size of `node_modules`, as `du -sm` gives it. */
-const installedMebibytesMax = 72;
-
-const joiningProgram = `
-import { join } from "quorate";
-
-await using cluster = await join();
-console.log(await cluster.withLock("lock", () => cluster.counter("visits").add()));
-`;
-
-/** Registers the tests of a project in which npm has installed only the package. */
-function describeLeanInstallation(folder: string): void {
-  const quorate = join(folder, "node_modules/.bin/quorate");
-
-  test(`it takes at most ${installedMebibytesMax} MB, has the libraries that released programs import, and no optional peer or copied library`, async (running) => {
-    const { stdout } = await exec("du", ["-sm", "node_modules"], { cwd: folder });
-    running.diagnostic(stdout.trim());
-    assert.ok(Number.parseInt(stdout, 10) <= installedMebibytesMax, stdout);
-    const absent = ["@aws-sdk", "@grpc", "@nestjs", "@prometheus-io", "esbuild", "protobufjs"];
-    assert.deepEqual(globSync([...absent, "@opentelemetry/*"], { cwd: join(folder, "node_modules") }), [
-      "@opentelemetry/api",
-    ]);
-    await node(folder, "--eval", `for (const name of ["@opentelemetry/api", "yaml"]) require(name);`);
-  });
-
-  test("join() runs", async () => {
-    assert.equal(await node(folder, "--input-type=module", "--eval", joiningProgram), "1");
-  });
-
-  test("quorate serve takes a write, and exports the process's metrics", async () => {
-    const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
-    const flags = [
-      `--listen-client-urls=${client}`,
-      `--advertise-client-urls=${client}`,
-      `--listen-peer-urls=${peer}`,
-    ];
-    await using member = new Subprocess([quorate, "serve", ...flags], { cwd: folder, env });
-    await member.line("ready to serve client requests");
-    const { stdout } = await exec(quorate, ["put", "greeting", "hello", `--endpoints=${client}`], { env });
-    assert.equal(stdout, "OK\n");
-    assert.match(await (await fetch(`${client}/metrics`)).text(), /^nodejs_heap_size_used_bytes [1-9]/m);
-  });
-
-  const simulate = (cwd: string): Promise<{ readonly stdout: string }> =>
-    exec(quorate, "sim --state-machine ./my-machine.ts --seed 1 --members 1 --no-faults".split(" "), {
-      cwd,
-      env,
-    });
-  const machine = snippetText("docs/guide-simulating-your-machine.md#2");
-
-  test("the guide's state machine is simulated, also where the package is not installed beside it", async () => {
-    const cwd = project(`${basename(folder)}-machine`, { "my-machine.ts": machine });
-    assert.match((await simulate(cwd)).stdout, /1 run, all passed/);
-  });
-
-  test("a state machine with an enum fails with an error that names esbuild, and runs with the project's copy", async () => {
-    const cwd = project(`${basename(folder)}-enum`, {
-      "my-machine.ts": `${machine}export enum Kind { One }`,
-    });
-    await assert.rejects(simulate(cwd), { stderr: /enum.+npm install --save-dev esbuild/s });
-    linkPeers(cwd, ["esbuild"]);
-    assert.match((await simulate(cwd)).stdout, /1 run, all passed/);
-  });
-}
-
 /** All tests of the packed file share one installation. */
 const folder = project("packed");
 
 describe("installed from the packed file", () => {
-  let warnings = "";
-  before(async () => {
-    warnings = (await exec("npm", ["install", fullTarball()], { cwd: folder, env })).stderr;
-  });
+  before(() => exec("npm", ["install", fullTarball()], { cwd: folder, env }));
 
-  test("its manifest has nothing that only a checkout needs, and npm warns of no script of its own", () => {
-    const { scripts: _a, allowScripts: _b, workspaces: _c, devDependencies: _d, ...published } = manifest;
-    assert.deepEqual(
-      JSON.parse(readFileSync(join(folder, "node_modules/quorate/package.json"), "utf8")),
-      published,
-    );
-    assert.doesNotMatch(warnings, /quorate@|deprecated/);
-  });
-
-  describeLeanInstallation(folder);
   describeCommonJsProject(context, join(folder, "node_modules"));
   describe("with the adapters' hosts", describeWithHosts);
 });
@@ -367,7 +256,7 @@ function describeWithHosts(): void {
 
   test("outside Jest, only gRPC and OpenTelemetry run from library files, and the bill of materials lists every copy", () => {
     const read = (path: string): string => readFileSync(join(folder, "node_modules/quorate", path), "utf8");
-    const code = packed
+    const code = packedPaths()
       .filter((path) => /^dist\/(?:[\w-]+\.js|serve\.cjs)$/.test(path))
       .map(read)
       .join("")

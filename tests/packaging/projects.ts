@@ -2,7 +2,7 @@
  * The packed packages, and empty projects to install them in. All test files of this folder share one build.
  */
 
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import {
   chmodSync,
   existsSync,
@@ -56,6 +56,14 @@ export async function findTarball(): Promise<void> {
   const lock = join(root, "node_modules/.cache/quorate-pack.lock");
   await exec("flock", [lock, "sh", "-c", script, "sh", file], { cwd: root, env });
   tarball = file;
+}
+
+/** The paths in the packed file. */
+export function packedPaths(): string[] {
+  return execFileSync("tar", ["-tzf", tarball], { encoding: "utf8" })
+    .trim()
+    .split("\n")
+    .map((path) => path.replace(/^package\//, ""));
 }
 
 function project(name: string, files: Record<string, string> = {}): string {
