@@ -3,8 +3,8 @@
  *
  * Without arguments it runs the unit tests. A name selects `packages/NAME`, `verification/NAME` and `tests/NAME`.
  *
- * - `--integration` runs only the files in `tests/`, those of the simulators and the archive, and the packages' long tests.
- * - `--drills` runs the files of both suites that have long variants, with those variants enabled. Those that need the whole
+ * - `--suite NAME` runs only the files of that suite, as `test-suites.ts` defines it.
+ * - `--drills` runs the files of all suites that have long variants, with those variants enabled. Those that need the whole
  *   machine run last, one at a time, with a summary of their own.
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
@@ -26,16 +26,16 @@ import {
   drillVariables,
   findTests,
   hasDrills,
-  isIntegrationTest,
   soloDrills,
   testFolders,
   testsAt,
   usesProcesses,
 } from "./test-selection.ts";
+import { suiteOf, suites } from "./test-suites.ts";
 
 const root = resolve(import.meta.dirname, "..");
 const usage =
-  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--failed] [--record-times] [--jobs N] [NAME | PATH]…";
+  "usage: npm test -- [--suite NAME] [--drills] [--coverage] [--update] [--failed] [--record-times] [--jobs N] [NAME | PATH]…";
 /** Bounds the memory use of a run without `--jobs`. */
 const defaultJobsMax = 6;
 /** The timeout of a test that sets none. */
@@ -46,14 +46,14 @@ const heapFlags = ["--min-semi-space-size=64", "--initial-old-space-size=256"];
 /** Node adds a subfolder for its version. */
 const compileCache = dirname(getCompileCacheDir() ?? join(tmpdir(), "node-compile-cache", "any"));
 
-function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill: boolean): string[] {
-  const isUnit = targets.length === 0 && !isIntegration && !isDrill;
+function selectFiles(targets: readonly string[], suite: string | undefined, isDrill: boolean): string[] {
+  if (suite !== undefined && !suites.some((name) => name === suite))
+    throw new Error(`--suite ${suite} is none of ${suites.join(", ")}`);
   const files = [...new Set(targets.length > 0 ? targets.flatMap(findTests) : testFolders.flatMap(testsAt))]
-    .filter((file) => !isUnit || !isIntegrationTest(file))
-    .filter((file) => !isIntegration || isIntegrationTest(file))
+    .filter((file) => suite === undefined || suiteOf(file) === suite)
     .filter((file) => !isDrill || hasDrills(file));
   if (files.length === 0)
-    throw new Error(`no ${isDrill ? "drill" : "integration test"} under ${targets.join(" ")}`);
+    throw new Error(`no ${isDrill ? "drill" : `test of the suite ${suite}`} under ${targets.join(" ")}`);
   return files;
 }
 
@@ -146,7 +146,7 @@ async function run(): Promise<number> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-      integration: flag,
+      suite: { type: "string" },
       drills: flag,
       coverage: flag,
       update: flag,
@@ -159,17 +159,19 @@ async function run(): Promise<number> {
     recordTimes(testFolders.flatMap(testsAt));
     return 0;
   }
-  const { drills: isDrill, coverage: hasCoverage } = values;
+  const { coverage: hasCoverage } = values;
+  const isDrill = values.drills || values.suite === "drills";
+  const suite = values.suite ?? (isDrill || hasCoverage || positionals.length > 0 ? undefined : "unit");
   // There are more processes than cores, because tests of clusters often wait. Those of the unit suite leave the most CPU time.
-  const extraJobs = isDrill || hasCoverage || values.integration || positionals.length > 0 ? 1 : 2;
+  const extraJobs = suite === "unit" ? 2 : 1;
   const jobs = values.jobs ?? String(Math.min(availableParallelism() + extraJobs, defaultJobsMax));
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
-  // Coverage also counts the packages of the integration suite.
-  const isAll = hasCoverage && !values.integration && positionals.length === 0;
+  // Coverage counts the packages' tests of all suites.
+  const isAll = hasCoverage && suite === undefined && positionals.length === 0;
   const targets = isAll
     ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
     : positionals;
-  const selected = selectFiles(targets, values.integration, isDrill);
+  const selected = selectFiles(targets, suite, isDrill);
   const files = values.failed ? selected.filter(hasFailed) : selected;
   if (files.length === 0) console.log("none of these files has failed");
   noteUnfinished(files);

@@ -3,26 +3,12 @@
 import { existsSync, globSync, readFileSync, statSync } from "node:fs";
 import { dirname, relative, resolve, sep } from "node:path";
 import { recordedTimes } from "./test-records.ts";
+import { simulatedFolders } from "./test-suites.ts";
 
 const root = resolve(import.meta.dirname, "..");
 
 /** The folders with test files. */
 export const testFolders = ["packages", "verification", "scripts", "bench", "examples", "tests"];
-
-/** The tests of these packages simulate whole clusters, so they span most other packages. */
-const simulatedFolders = ["packages/archive", "verification/sim", "verification/stack-sim"];
-const integrationFolders = ["tests", ...simulatedFolders];
-
-/** Sustained loads, large data and exhaustive searches. Each takes about five seconds of CPU time, or more. */
-export const longTests = Object.entries({
-  consul: ["growth", "memory-budget"],
-  member: ["durable-chaos", "durable-state", "lost-majority"],
-  operations: ["operations"],
-  "registry-server": ["server-memory"],
-  server: ["growth", "overload"],
-  store: ["damage", "large-commands", "lmdb-churn", "short-steps", "versions-model"],
-  "store-member": ["backpressure", "encryption-chaos", "large-deletions", "repair"],
-}).flatMap(([folder, names]) => names.map((name) => `packages/${folder}/test/${name}.test.ts`));
 
 /** These drills compare consecutive runs or start 40 processes, so the load of other tests would decide their result. */
 export const soloDrills = ["tests/compatibility/containers.test.ts", "tests/quorate/deploy-drills.test.ts"];
@@ -46,11 +32,6 @@ const read = (file: string): string => readFileSync(resolve(root, file), "utf8")
 export const guaranteeChecks = JSON.parse(read("tests/guarantees/checks.json")) as Readonly<
   Record<string, Readonly<Record<string, readonly string[]>>>
 >;
-
-/** Whether the file belongs to `npm run test:integration`, and not to `npm test`. */
-export function isIntegrationTest(file: string): boolean {
-  return longTests.includes(file) || integrationFolders.some((folder) => file.startsWith(`${folder}/`));
-}
 
 /** Whether the tests at this path may start the `quorate` command. */
 export function usesProcesses(path: string): boolean {

@@ -26,15 +26,11 @@ jobs:
           # The compatibility tests take past releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      # It fetches the third-party test data, and builds etcd's Go client.
+      # It fetches the third-party test data.
       - uses: actions/setup-go@v6
         with:
           go-version: stable
           cache-dependency-path: tests/**/go.sum
-      # With it, the tests get Consul, SeaweedFS and MinIO from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run

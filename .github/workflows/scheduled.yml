@@ -12,7 +12,7 @@ jobs:
   drills:
     runs-on: ubuntu-latest
     timeout-minutes: 300
-    # .ci/run installs etcd, Chromium and other test tools only as root on Debian.
+    # The release check installs etcd, Chromium and other test tools only as root on Debian.
     container:
       image: node:26-bookworm
       # The lab attaches strace to running members.
@@ -35,8 +35,9 @@ jobs:
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
       - run: apt-get update && apt-get install -y --no-install-recommends qemu-user libstdc++6-arm64-cross libatomic1-arm64-cross
-      - run: .ci/run npm run test:drills
-      - run: .ci/run npm run test:integration
+      - run: npm ci
+      - run: npm run release-check -- drills
+      - run: TESTS_ON_DISK=1 npm run release-check
         if: ${{ !cancelled() }}
 
   campaign:

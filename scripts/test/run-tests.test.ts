@@ -2,20 +2,11 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import {
-  batchesOf,
-  findTests,
-  hasDrills,
-  isIntegrationTest,
-  longTests,
-  soloDrills,
-  testFolders,
-  testsAt,
-} from "../test-selection.ts";
+import { batchesOf, findTests, hasDrills } from "../test-selection.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const passing = 'test("passes", () => {});';
@@ -45,26 +36,15 @@ function run(context: TestContext, sources: readonly string[], ...flags: string[
   return runIn(makeFolder(context), sources, ...flags);
 }
 
-test("every test file of the repository runs in exactly one suite, once", (context) => {
-  const args = ["ls-files", "--cached", "--others", "--exclude-standard", "*.test.ts"];
-  const { status, stdout } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
-  if (status !== 0) return context.skip("this is not a Git checkout");
-  const suites = Map.groupBy(testFolders.flatMap(testsAt), isIntegrationTest);
-  const scheduled = [...suites.values()].flatMap((suite) => batchesOf(suite, 3).flat());
-  const files = stdout
-    .trim()
-    .split("\n")
-    .filter((file) => existsSync(join(root, file)));
-  assert.deepEqual(scheduled.toSorted(), files.toSorted());
-});
-
-test("every listed long test exists", () => {
-  for (const file of [...longTests, ...soloDrills]) assert.ok(existsSync(join(root, file)), file);
-});
-
 test("a name selects the package's tests and its integration tests", () => {
   const folders = new Set(findTests("member").map((file) => dirname(file)));
   assert.deepEqual([...folders], ["packages/member/test", "tests/member"]);
+});
+
+test("an unknown suite is rejected with the names of all", (context) => {
+  const { status, stderr } = run(context, [passing], "--suite", "unti");
+  assert.equal(status, 2);
+  assert.match(stderr, /^--suite unti is none of unit, simulated, processes, long, /);
 });
 
 test("a drill is found through a module in another folder", () => {

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { guaranteeChecks as checks, sourcesOf } from "../../scripts/test-selection.ts";
+import { isInGate, suiteOf } from "../../scripts/test-suites.ts";
 import { loadMutants, mutate, root } from "../mutation/mutant.ts";
 
 const read = (file: string): string => readFileSync(join(root, file), "utf8");
@@ -21,6 +22,14 @@ function rowsOf(page: string): string[] {
 test("every row of the guarantees has checks, and every check has a row", () => {
   assert.deepEqual(Object.keys(checks), rowsOf(read("docs/guarantees.md")));
   for (const [row, files] of Object.entries(checks)) assert.ok(Object.values(files).flat().length > 0, row);
+});
+
+test("the gate runs a check of every row, and the release check runs the others", () => {
+  for (const [row, titles] of Object.entries(checks)) {
+    const files = Object.keys(titles);
+    assert.ok(files.some(isInGate), `.ci/run has no check of "${row}"; see scripts/test-suites.ts`);
+    for (const file of files) assert.notEqual(suiteOf(file), "drills", file);
+  }
 });
 
 test("every check is a test of its file", () => {
