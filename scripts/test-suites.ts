@@ -23,7 +23,7 @@ const gateProcesses = filesOf({
     command-watch completion terminal-text`,
   "tests/client": `arguments guarded-transactions kv lock machine-clock machine-tasks map-order revocation-order schedule-fairness session
     shard-assignment shard-calls tls-address`,
-  "tests/compatibility": "released-data",
+  "tests/compatibility": "released-data upgrade",
   "tests/consul": "npm-consul npm-consul-services",
   "tests/deployment": "long-folders process-limits spreading",
   "tests/doctor": "doctor-input doctor-live replica-facts",
