@@ -42,20 +42,24 @@ test("idle followers apply a stream of writes without waiting for a heartbeat", 
 });
 
 test("a new watch at an idle follower does not begin with earlier writes of a series", async () => {
-  const { all, cluster, put } = await writing();
-  await cluster.advance(4);
-  const range = { key: bytesOf("key"), rangeEnd: bytesOf("") };
-  const request = { ...range, startRevision: 0, prevKv: false, noPut: false, noDelete: false };
-  const watches = cluster.followers().map((host) => all.on(host).watch(request, () => undefined));
-  const revision = await put();
-  await cluster.advance(4);
-  for (const watch of watches) {
-    const batch = watch?.poll();
-    assert.ok(batch?.kind === "events");
-    assert.deepEqual(
-      batch.groups.map((group) => group.revision),
-      [revision],
-    );
+  // Each round opens its watches at another time between two heartbeats.
+  for (let round = 0; round < 4; round++) {
+    const { all, cluster, put } = await writing();
+    for (let count = 0; count < round; count++) await put();
+    await cluster.advance(4);
+    const range = { key: bytesOf("key"), rangeEnd: bytesOf("") };
+    const request = { ...range, startRevision: 0, prevKv: false, noPut: false, noDelete: false };
+    const watches = cluster.followers().map((host) => all.on(host).watch(request, () => undefined));
+    const revision = await put();
+    await cluster.advance(4);
+    for (const watch of watches) {
+      const batch = watch?.poll();
+      assert.ok(batch?.kind === "events");
+      assert.deepEqual(
+        batch.groups.map((group) => group.revision),
+        [revision],
+      );
+    }
   }
 });
 
