@@ -67,9 +67,6 @@ test("two voters that disagree reject calls until the third decides", options, a
     cluster.start("b", shop(2)),
     cluster.start("c", shop(1)),
   ]);
-  await until(() =>
-    a.member.status().peers.every(({ id, protocolVersion }) => id === a.member.id || protocolVersion),
-  );
   await c.stop();
   await a.propose("order", "lamp", patient);
   for (const one of [a, b])

@@ -17,13 +17,10 @@ export type ComparedMachine = {
   readonly isWaiting?: boolean;
 };
 
-/** The first version of the peer protocol whose members know marks and reports. */
-const comparisonProtocol = 8;
 /** The leader logs a mark so long after a command. Whatever is missing from the log is proposed again at this interval. */
 const tickMs = 500;
-/** The limit of a proposal, of the wait for the peers' handshakes, and of the wait in `stop()`. */
+/** The limit of a proposal, and of the wait in `stop()`. */
 const waitMsMax = 1000;
-const pollMs = 5;
 /** The third voter usually ends a dispute within a round trip. */
 const disputeMsMin = 250;
 
@@ -33,8 +30,7 @@ export class OutcomeReporter {
   private readonly clock: MemberClock;
   private tick: CancelTimer | null = null;
   private isStepDue = false;
-  private handshakes: Promise<void> | null = null;
-  private beginning: Promise<unknown> | null = null;
+  private isBeginning = false;
   /** The latest round that was reported since the last tick. Null while a report is in flight. */
   private readonly reported: Record<Topic, number | null> = { outcomes: 0, digests: 0 };
   private dispute: { readonly subject: string; readonly sinceMs: number } | null = null;
@@ -48,11 +44,11 @@ export class OutcomeReporter {
     this.schedule(true);
   }
 
-  /** Await it before a command. If the members can compare their outcomes, the first mark then precedes that command in the log. */
-  async begin(): Promise<void> {
-    if (this.machine.comparison.state !== null) return;
-    await (this.handshakes ??= this.awaitHandshakes());
-    this.markFirst();
+  /** Call it before a command. It proposes the first mark, which then precedes that command, because proposals keep their order. */
+  begin(): void {
+    if (this.isBeginning || this.machine.comparison.state !== null) return;
+    this.isBeginning = true;
+    void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.isBeginning = false));
   }
 
   /** @throws MemberError `refused` while this member does not know whether it or another voter is wrong */
@@ -65,38 +61,10 @@ export class OutcomeReporter {
       );
   }
 
-  private async awaitHandshakes(): Promise<void> {
-    const { clock, machine, member } = this;
-    const deadlineMs = clock.now() + waitMsMax;
-    while (
-      machine.comparison.state === null &&
-      member.isRunning &&
-      this.protocols.includes(null) &&
-      clock.now() < deadlineMs
-    )
-      await pause(clock, pollMs);
-  }
-
-  /** A restart forgets the handshakes, so the first mark must not wait for the first command. */
+  /** The first mark of a caller may be lost, and its commands would then stay unchecked. */
   private beginAsLeader(): void {
-    if (this.member.isLeader) this.markFirst();
+    if (this.member.isLeader) this.begin();
     this.schedule(false);
-  }
-
-  /** A command need not wait for the mark, because proposals keep their order. */
-  private markFirst(): void {
-    if (this.beginning !== null || this.machine.comparison.state !== null) return;
-    if (!this.protocols.every((protocol) => (protocol ?? 0) >= comparisonProtocol)) return;
-    this.beginning = this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.beginning = null));
-  }
-
-  /** Of each peer's latest handshake. */
-  private get protocols(): readonly (number | null)[] {
-    const { member } = this;
-    return member
-      .status()
-      .peers.filter(({ id }) => id !== member.id && !member.hasDeparted(id))
-      .map(({ protocolVersion }) => protocolVersion);
   }
 
   private get topics(): readonly Topic[] {
@@ -158,8 +126,6 @@ export class OutcomeReporter {
   private async finish(): Promise<void> {
     const { clock, member } = this;
     const { comparison } = this.machine;
-    if (member.lead !== 0 && member.isRunning) this.markFirst();
-    await this.beginning;
     const lastIndex = comparison.state?.commandIndex ?? 0;
     const deadlineMs = clock.now() + waitMsMax;
     let isMarking = false;

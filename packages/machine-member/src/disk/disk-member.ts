@@ -232,7 +232,7 @@ export class DiskMember<State, Command, Result> {
       const { member, runner, clocks, reporter } = this.run;
       try {
         stampMs ??= await clocks.stamp();
-        await reporter.begin();
+        reporter.begin();
         this.checkServing();
         if (leftMs() <= 0) throw timeout(true);
         if (call.serial === 0 && !runner.hasRoom(call.key, stampMs))
