@@ -41,10 +41,6 @@ export type StartRecorderDeps = {
 const retryMs = 100;
 /** How long a leader waits for a connected member to report that it has kept running. */
 const pollTimeoutMs = 1000;
-/** On a full volume, a commit waits for the deletion that only a started member can take. */
-const commitWaitMs = 1000;
-/** The peer protocol that has that request, and the skip that keeps all history. */
-const pollProtocol = 8;
 
 /** Holds a member's calls back after a start or a restore, until the cluster's revisions are known to be new. */
 export class StartRecorder {
@@ -179,34 +175,18 @@ export class StartRecorder {
     const hasKeptRunning = term === 0 || (served.length > 0 && !isOtherHistory);
     const revision = this.nextRevision;
     if (!hasKeptRunning && revision > store.revision) {
-      const isKnown = member
-        .status()
-        .peers.every(({ id, protocolVersion }) => id === member.id || (protocolVersion ?? 0) >= pollProtocol);
-      const outcome = await member.proposeUnfenced(encode(skipTo(revision, isKnown ? "all" : true)), term);
+      const outcome = await member.proposeUnfenced(encode(skipTo(revision, "all")), term);
       if (!outcome.ok && outcome.code === "corrupt") return;
     }
-    await this.commitSkip();
     this.mayBeCopy = false;
   }
 
-  /** Release 0.7.0 cannot replay a skip that keeps all history, and an application that crashes at its start is rolled back. */
-  private async commitSkip(): Promise<void> {
-    const { member, clock } = this.deps;
-    const committed = new AbortController();
-    void member.commitState().then(() => committed.abort());
-    await pause(clock, commitWaitMs, committed.signal);
-  }
-
-  /**
-   * The revisions of the settled members, or of `only`. A skip would end their holds. One of release 0.7.0 cannot report a revision,
-   * and counts as settled.
-   */
+  /** The revisions of the settled members, or of `only`. A skip would end their holds. A peer without a handshake is not awaited. */
   private async pollRevisions(only: number | null): Promise<number[]> {
     const { member } = this.deps;
     const request = encodeStoreRequest({ kind: "settled-revision" });
     const reports = member.status().peers.map(async ({ id, protocolVersion }) => {
       if (id === member.id || id !== (only ?? id) || protocolVersion === null) return 0;
-      if (protocolVersion < pollProtocol) return 1;
       const response = await member.request(id, request, pollTimeoutMs).catch(() => null);
       return response === null ? 0 : decodeRevision(response);
     });

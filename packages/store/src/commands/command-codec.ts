@@ -69,7 +69,6 @@ const Kind = {
   guardedTxn: 66,
   raise: 67,
   skip: 68,
-  /** A kind of its own, at which 0.7.0 stops. If that release passed over it, later comparisons of revisions would fail there. */
   wholeSkip: 69,
 } as const;
 

@@ -137,8 +137,7 @@ export type CompactionRequest = {
   /** Skips to the revision first. Does nothing if the store has reached it. @internal */
   readonly raises?: true;
   /**
-   * With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip. `all` needs peer
-   * protocol 8 on every member.
+   * With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip.
    * @internal
    */
   readonly keepsHistory?: true | "all";
@@ -259,7 +258,7 @@ export type AuthAuthenticateRequest = {
   readonly tokenDigest: Uint8Array;
 };
 
-/** Ends a token on all members. It changes no revision or digest. Needs peer protocol 7 on all members. @internal */
+/** Ends a token on all members. It changes no revision or digest. @internal */
 export type TokenEndCommand = {
   readonly kind: "token-end";
   /** A SHA-256 digest. */
