@@ -55,20 +55,17 @@ export class LogoutService {
     if (authenticator.hasEnded(name) || (simple !== null && !storeMember.auth.view.enabled)) return;
     if (parsed !== null && simple?.find(parsed) === null && !this.unknownLimit.take(""))
       throw etcdError("tooManyRequests");
-    const command = { kind: "token-end", tokenDigest: Buffer.from(name, "base64") } as const;
     const nowMs = this.deps.wallNow();
     // A simple token is invalid at once: only its streams need the stored logout.
     const retention = {
       expiresAtMs: storedTime(claims?.expiresAtMs ?? nowMs),
       dropsBeforeMs: storedTime(nowMs - clockMarginMs),
     };
-    // Migration: members of 0.7.0 act only on the second form.
-    const outcomes = await Promise.all(
-      [{ ...command, retention }, command].map((form) =>
-        storeMember.execute(form, { timeoutMs, principal: systemPrincipal }),
-      ),
+    const outcome = await storeMember.execute(
+      { kind: "token-end", tokenDigest: Buffer.from(name, "base64"), retention },
+      { timeoutMs, principal: systemPrincipal },
     );
-    for (const outcome of outcomes) if (!outcome.ok) throw rejectionError(outcome.code);
+    if (!outcome.ok) throw rejectionError(outcome.code);
   }
 }
 

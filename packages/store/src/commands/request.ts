@@ -263,7 +263,7 @@ export type TokenEndCommand = {
   readonly kind: "token-end";
   /** A SHA-256 digest. */
   readonly tokenDigest: Uint8Array;
-  /** With it, the logout is stored. Members of 0.7.0 ignore such a command. */
+  /** With it, the logout is stored. Migration: logs of releases up to 0.8.0 have commands without it. */
   readonly retention?: TokenRetention;
 };
 
