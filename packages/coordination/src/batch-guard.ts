@@ -10,7 +10,7 @@
  *
  * No ground holds while the counter has the mark of an import, whose source may have reserved more numbers.
  *
- * Migration: after a restore by release 0.7.0, and on a member of that release, `intact` holds once anything has written the counter.
+ * Migration: in data that release 0.7.0 has restored, `intact` holds once anything has written the counter.
  */
 
 import { type Compare, lostBatchesOperand, lostRevisionOperand } from "@quorate/etcd-api";
@@ -75,8 +75,6 @@ export class BatchGuard {
     const text = (await get(this.caller, floorKey, {}))?.text() ?? "";
     if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text))) return null;
     const conditions = [
-      // False on a member of 0.7.0, which would take every counter for a new one.
-      compare.modRevision(key).lessThan(lostBatchesOperand),
       ...(exists ? [compare.createRevision(key).greaterThan(lostRevisionOperand)] : []),
       writtenSinceLoss(floorKey),
       compare.value(floorKey).equals(text),

@@ -176,8 +176,7 @@ export class Counter {
       sum += amount;
       magnitude += Math.abs(amount);
     }
-    // A put of the same value would count as a raise for `next` of release 0.7.0.
-    if (magnitude === 0 || magnitude > additionMagnitudeMax) return false;
+    if (magnitude > additionMagnitudeMax) return false;
     const key = toBytes(this.key);
     let sent = await batcher.add(key, sum);
     for (let tries = 1; sent?.result.isOvertaken === true && tries < triesMax; tries++)
@@ -263,13 +262,11 @@ export class Counter {
     });
     const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
     const hasRaise = additions.some(({ kind }) => kind === "raise");
-    // For release 0.7.0, any put counts as a raise.
-    const isRead = exists && !hasRaise && additions.every(({ amount }) => amount === 0);
     const marks = hasRaise ? [op.put(guard.raiseKey, String(total)), op.delete(guard.importKey)] : [];
     const sentMs = clock.now();
     const result = await beginTxn(caller)
       .if(unchanged, ...terms.conditions)
-      .do(isRead ? op.get(key) : op.put(key, String(total)), ...marks)
+      .do(op.put(key, String(total)), ...marks)
       .else(op.get(key))
       .commit(hasBatch || hasRaise ? archivedWrite : {});
     if (!result.succeeded) {
