@@ -148,8 +148,8 @@ export type ClusterView = {
 export type ReadableView = {
   /** Null if the user may read everything. */
   readonly ranges: readonly { readonly low: string; readonly high: string | null }[] | null;
-  /** Null if the user may write everything. Migration: release 0.7.0 sends none. */
-  readonly writable?: ReadableView["ranges"];
+  /** Null if the user may write everything. */
+  readonly writable: ReadableView["ranges"];
 };
 
 /** An event at a member. */
@@ -223,8 +223,8 @@ export type LockKeysView = {
   readonly keys: readonly string[];
   /** False if the search has stopped at a limit, so that locks, and even the holder of a listed one, may be missing. */
   readonly isComplete: boolean;
-  /** Oldest first. Migration: release 0.7.0 sends none. */
-  readonly revisionTimes?: readonly RevisionTime[];
+  /** Oldest first. */
+  readonly revisionTimes: readonly RevisionTime[];
 };
 
 /** A revision, and a time at which the member's store had no later one. @internal */
@@ -232,7 +232,7 @@ export type RevisionTime = readonly [revision: number, atMs: number];
 
 /** A time shortly before a key was created; null if that was before the member's start. @internal */
 export function createdAfterMs({ revisionTimes }: LockKeysView, createRevision: number): number | null {
-  return revisionTimes?.findLast(([revision]) => revision < createRevision)?.[1] ?? null;
+  return revisionTimes.findLast(([revision]) => revision < createRevision)?.[1] ?? null;
 }
 
 /** The request header with the token of `quorate dashboard`. `authorization` is taken by the cluster's own login. */

@@ -23,7 +23,7 @@ export class ReadableKeys {
   private readonly ranges: readonly Range[];
   private readonly writable: readonly Range[];
 
-  private constructor(api: Api, { ranges, writable = null }: ReadableView) {
+  private constructor(api: Api, { ranges, writable }: ReadableView) {
     this.api = api;
     this.ranges = decodeRanges(ranges);
     this.writable = decodeRanges(writable);
@@ -33,7 +33,7 @@ export class ReadableKeys {
   static async load(api: Api): Promise<ReadableKeys> {
     const view = await api.get<ReadableView>("/dashboard/readable").catch((error: unknown) => {
       // `quorate dashboard` serves its own page, which during an upgrade can be newer than the member.
-      if (error instanceof ApiError && error.status === 404) return { ranges: null };
+      if (error instanceof ApiError && error.status === 404) return { ranges: null, writable: null };
       throw error;
     });
     return new ReadableKeys(api, view);

@@ -32,7 +32,10 @@ export class LockFinder {
   }
 
   /** The keys that begin with none of the prefixes in `except`. */
-  async find(except: readonly string[], mayRead: (key: Uint8Array) => boolean): Promise<LockKeysView> {
+  async find(
+    except: readonly string[],
+    mayRead: (key: Uint8Array) => boolean,
+  ): Promise<Omit<LockKeysView, "revisionTimes">> {
     const { clock } = this.core;
     if (this.found === null || clock.now() > this.staleAtMs) {
       this.staleAtMs = Number.POSITIVE_INFINITY;

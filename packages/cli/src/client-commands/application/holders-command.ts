@@ -129,7 +129,7 @@ async function readLocks(context: CommandContext, except: readonly string[]): Pr
       io.stderr.write(
         `Warning: locks are not listed, because that needs the dashboard: ${messageOf(error)}\n`,
       );
-      return { keys: [], isComplete: true };
+      return { keys: [], isComplete: true, revisionTimes: [] };
     },
   );
   if (!found.isComplete) io.stderr.write("Warning: there are more locks than are listed\n");
