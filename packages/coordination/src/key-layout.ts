@@ -33,7 +33,7 @@ export type SemaphoreRequest = {
 
 /**
  * When a hold began, in milliseconds since 1970 by its writer's clock. A process's permit costs no write at its grant, so its key has only
- * the time of the request, which is no later. Migration: release 0.7.0 stores neither time.
+ * the time of the request, which is no later. Migration: keys that release 0.7.0 stored have neither time.
  */
 export type HoldTimes = { readonly grantedAtMs: number | null; readonly requestedAtMs: number | null };
 
@@ -113,7 +113,7 @@ export function timeOf(value: unknown): number | null {
   return typeof value === "number" && !Number.isNaN(new Date(value).getTime()) ? value : null;
 }
 
-/** Whether a semaphore's key is a mutex's. Migration: release 0.7.0 does not mark a semaphore with a limit of 1, so it counts as one. */
+/** Whether a semaphore's key is a mutex's. Migration: release 0.7.0 did not mark a semaphore with a limit of 1, so it counts as one. */
 export function isMutexKey(entry: QueueEntry): boolean {
   return readRequest(entry).limit === 1 && fieldsOf(entry)["kind"] !== "semaphore";
 }

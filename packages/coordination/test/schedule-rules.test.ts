@@ -171,7 +171,7 @@ test("the delivery of the replica that has started an attempt decides whether an
   const afterLoss = (runner: Partial<ScheduleRules>, recorder: Partial<ScheduleRules>, isFormer = false) => {
     const first = scheduler(runner);
     first.at(10);
-    // Release 0.7.0 stores no delivery.
+    // Release 0.7.0 stored no delivery.
     const active = first
       .state()
       .active.map(({ delivery, ...run }) => ({ ...run, ...(!isFormer && delivery && { delivery }) }));

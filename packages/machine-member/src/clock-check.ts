@@ -34,7 +34,7 @@ export class ClockCheck {
   ) {
     this.member = member;
     this.host = host;
-    // The time is the second number, where 0.7.0 reads it.
+    // The first number is unused. Peers read the time from the second.
     member.onRequest(async (_, request) =>
       respond === undefined || request[0] === clockRequestKind
         ? new ByteWriter().varint(0).varint(Math.floor(host.wallNow())).copy()

@@ -105,12 +105,12 @@ export function positionAt(slots: SlotSequence, cursor: number): Pick<Position, 
   };
 }
 
-/** The local times of a position, unless a replica of 0.7.0 has moved its cursor or changed its zone since they were written. */
+/** The local times of a position, unless they are outdated. Migration: release 0.7.0 kept them when it changed the cursor or the zone. */
 function localOf({ local, cursor, timezone }: Position): LocalCursor | undefined {
   return local?.cursor === cursor && local.timezone === timezone ? local : undefined;
 }
 
-/** Migration: release 0.7.0 writes no local times. This infers the cursor's from the writer's `next`. `slots` are the position's own. */
+/** Migration: release 0.7.0 stored no local times. This infers the cursor's from the writer's `next`. `slots` are the position's own. */
 export function withLocalCursor<Known extends Position>(position: Known, slots: Slots): Known {
   if (slots.zone === null || localOf(position) !== undefined) return position;
   const { timezone, cursor, next } = position;

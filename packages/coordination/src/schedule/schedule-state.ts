@@ -13,7 +13,7 @@ export type ActiveRun = {
   /** The runner's lease in hexadecimal; null while a retry waits. */
   readonly lease: string | null;
   readonly retryAt: number | null;
-  /** That of the replica that has started the attempt. Migration: release 0.7.0 neither stores nor reads it. */
+  /** That of the replica that has started the attempt. Migration: release 0.7.0 did not store it. */
   readonly delivery?: "at-most-once" | "at-least-once";
   /** Its replica aborts the job, and no further attempt follows. */
   readonly isCanceled?: true;
@@ -70,7 +70,7 @@ export type Backlog = Timing &
 
 /**
  * The local times of a cursor and of the next slot by their writer's time zone data, counted as if they were UTC. It repeats the fields
- * that it describes, because a replica of 0.7.0 changes those and keeps this.
+ * that it describes, which shows whether it is outdated.
  */
 export type LocalCursor = {
   readonly timezone: string;
@@ -135,7 +135,7 @@ const historyMax = 10;
 
 /** The start of a single date's text. */
 export const datePrefix = "@at ";
-/** The `version` in a candidate key. A replica of 0.7.0 sets no interval with a start beside a key that has 2. */
+/** The `version` in a candidate key: the format of its value. */
 export const candidateVersion = 3;
 
 /** How long the key `removed` stays, for the replicas that are out of contact. */

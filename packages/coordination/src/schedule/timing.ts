@@ -39,7 +39,7 @@ export type ScheduleTime =
 /** An interval. `startMs` is its first slot, or null if it has always run. */
 export type Interval = { readonly everyMs: number; readonly startMs: number | null };
 
-/** The record's text of `@manual`: an expression that is over. Migration: records have this text, and 0.7.0 reads no other. */
+/** The record's text of `@manual`: an expression that is over. Migration: stored records have this text. */
 export const manualText = "1 0 0 1 1 * 1970";
 
 const textLengthMax = 200;

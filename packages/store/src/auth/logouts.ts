@@ -1,6 +1,6 @@
 /**
- * The tokens that were logged out, so that a logout outlasts restarts and snapshots. They are sidecars, outside the digests, because a
- * member of 0.7.0 stores none.
+ * The tokens that were logged out, so that a logout outlasts restarts and snapshots. They are sidecars, outside the digests,
+ * because a member that ran release 0.7.0 at a logout has not stored it.
  *
  * Each logout has two rows without contents: one by digest, and one by expiry and digest. Later logouts drop the expired ones.
  */

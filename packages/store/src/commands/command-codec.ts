@@ -75,7 +75,7 @@ const Kind = {
 /** The revision of the skip that carries a `token-end`, and the format of what follows it. */
 const tokenEndMark = -1;
 const tokenEndFormat = 1;
-/** Migration: a retention follows the digest within its block, so that 0.7.0 takes both for the digest of an unknown token. */
+/** A retention follows the digest within its block. Migration: older logs have the digest alone. */
 const tokenDigestBytes = 32;
 const retentionFormat = 1;
 /** The same for an `add`. */
@@ -186,7 +186,7 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         .signed(command.revision);
       break;
     case "start-record":
-      // Migration: logs hold this and the next two commands as skips with trailing bytes, and 0.7.0 reads no other form.
+      // Migration: logs hold this and the next two commands as skips with trailing bytes.
       writer
         .u8(Kind.skip)
         .signed(0)

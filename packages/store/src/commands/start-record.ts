@@ -25,8 +25,8 @@ export type DueStart = {
 
 export const startRecordName = "start";
 /**
- * A sidecar whose presence marks a store that may lack batches of counters. Its one byte is its format. It is not part of the record,
- * which release 0.7.0 must read. That release's restores lack it: their counters were raised by any write, and stay usable.
+ * A sidecar whose presence marks a store that may lack batches of counters. Its one byte is its format.
+ * Migration: the restores of release 0.7.0 lack it: their counters were raised by any write, and stay usable.
  */
 export const lostBatchesName = "lost-batches";
 export const noStartRecord: StartRecord = { atMs: 0, lostRevision: 0, due: null };

@@ -131,7 +131,7 @@ export class CommandExecutor {
       case "reseal":
         return this.reencrypt(command);
       case "start-record":
-        // Not in the digest, which must equal that of a member of 0.7.0.
+        // Not in the digest, which every release must compute alike.
         this.setStartRecord({ atMs: command.atMs, lostRevision: command.lostRevision, due: null });
         this.sink({ kind: "start-recorded", atMs: command.atMs });
         return done({ kind: "compaction", revision: this.keys.revision });

@@ -111,7 +111,7 @@ export class CallLink {
   /** The messages of one task leave in one write, unless that would copy a large frame. */
   send(message: LinkMessage): void {
     if (message.kind === "start" && message.frame !== null) {
-      // On a socket, a start has no request: 0.7.0 reads all that follows the path as headers.
+      // On a socket, a start has no request: the receiver reads all that follows the path as headers.
       const { id, frame } = message;
       this.send({ ...message, frame: null });
       this.send({ kind: "message", id, frame });

@@ -59,7 +59,7 @@ export class GuestRegistry {
 export type GuestDeps = {
   readonly processId: string;
   readonly connect: () => Promise<Socket | null>;
-  /** Called with null if the owner ends the connection without an entrance, as 0.7.0 does. */
+  /** Called with null if the owner ends the connection without an entrance, as when it stops. */
   readonly onEntrance: (entrance: string | null) => void;
   readonly onPipe: (socket: Socket) => void;
 };

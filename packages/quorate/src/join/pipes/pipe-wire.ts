@@ -6,7 +6,7 @@
  * preamble: ff ff ff ff · purpose (1 byte) · process ID (16 bytes)
  * ```
  *
- * To a replica of 0.7.0, a preamble is a message that is too long, so it closes the connection.
+ * No message of a call link begins with 255, so both protocols share a socket.
  */
 
 import { randomBytes } from "node:crypto";
