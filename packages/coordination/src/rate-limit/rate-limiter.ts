@@ -26,7 +26,7 @@ export type RateLimitOptions = {
   readonly batchSize?: number;
   /**
    * Gives each key's first credits without a write, from this replica's share of every key. While a replica is paused or cut off, and
-   * after a crash until the window ends, all keys lack its share. Set it only when no replica of 0.7.0 is left. Default: false.
+   * after a crash until the window ends, all keys lack its share. Default: false.
    */
   readonly shares?: boolean;
   /** How many different keys this replica accepts per window. A request for a further key fails with `busy`. Default: 100,000. */
