@@ -4,7 +4,7 @@
  */
 
 import type { ReadableView } from "../view.ts";
-import { type Api, ApiError } from "./api.ts";
+import type { Api } from "./api.ts";
 import { endOfPrefix, fromBase64, keyText, textIn, toBase64 } from "./bytes.ts";
 import { type Child, h } from "./dom.ts";
 import { type KeyJson, type RangeJson, readRange } from "./key-store.ts";
@@ -31,12 +31,7 @@ export class ReadableKeys {
 
   /** @throws ApiError */
   static async load(api: Api): Promise<ReadableKeys> {
-    const view = await api.get<ReadableView>("/dashboard/readable").catch((error: unknown) => {
-      // `quorate dashboard` serves its own page, which during an upgrade can be newer than the member.
-      if (error instanceof ApiError && error.status === 404) return { ranges: null, writable: null };
-      throw error;
-    });
-    return new ReadableKeys(api, view);
+    return new ReadableKeys(api, await api.get<ReadableView>("/dashboard/readable"));
   }
 
   /** The first key of each range. For a permission on a prefix, that is the prefix. */
