@@ -360,11 +360,6 @@ export class Member<Result> {
     return this.engine.diskSpace;
   }
 
-  /** Commits a durable machine's state, and resolves when all that is applied now needs no replay. Never rejects. @internal */
-  commitState(): Promise<void> {
-    return this.engine.flusher.commit();
-  }
-
   /** @internal */
   get spaceGate(): Omit<Engine["spaceGate"], "passProposals"> {
     return this.engine.spaceGate;
