@@ -39,11 +39,10 @@ const gateProcesses = filesOf({
   "tests/recovery": "nothing-repeats rescue-revisions state-damage",
   "tests/serve": "failed-append serve-consul",
   "tests/server": "http2-interop",
-  "tests/sim": "regressions",
   "tests/storage": "sync-order",
 });
 
-/** Sustained loads, large data, exhaustive searches and searches through seeds. Each takes about five seconds of CPU time, or more. */
+/** Sustained loads, large data and exhaustive searches. Each takes about five seconds of CPU time, or more. */
 const longTests = filesOf({
   "packages/consul/test": "growth memory-budget",
   "packages/member/test": "durable-chaos durable-state lost-majority",
@@ -51,7 +50,15 @@ const longTests = filesOf({
   "packages/registry-server/test": "server-memory",
   "packages/server/test": "growth overload",
   "packages/store/test": "damage large-commands lmdb-churn short-steps versions-model",
-  "packages/store-member/test": "backpressure encryption-chaos large-deletions repair",
+  "packages/store-member/test": "backpressure encryption-chaos full-volume large-deletions repair",
+});
+
+/** The simulated tests that take over eight seconds of CPU time, except those that the gate needs for the guarantees. */
+const longSimulations = filesOf({
+  "packages/archive/test": "plain-text recovery rolling-change succession temporary",
+  "verification/sim/test": "run-liveness",
+  "verification/stack-sim/test": `archive identity join-growth lost-majority machines moved-members own-members schedule-deploys
+    self-forming shards shared-machine-checkpoints slow-handover stack-simulation two-clusters visitors`,
 });
 
 /** These files skip all their tests, except in `npm run test:drills`. */
@@ -67,7 +74,8 @@ const drillsOnly = filesOf({
 
 /** The folders of `tests/` whose other files form each part of the release check. */
 const releaseFolders = {
-  long: ["guarantees", "limits", "mutation", "sim", "storage", "store-member"],
+  long: ["guarantees", "limits", "storage", "store-member"],
+  simulations: ["mutation", "sim"],
   library: ["client", "discovery", "machine-member", "member", "quorate"],
   server: ["archive", "cli", "deployment", "doctor", "recovery", "serve", "server"],
   clients: ["consul", "etcd-clients", "web"],
@@ -88,6 +96,7 @@ export type Suite = (typeof suites)[number];
 export const listedFiles: readonly (readonly [file: string, suite: Suite])[] = [
   ...gateProcesses.map((file) => [file, "processes"] as const),
   ...longTests.map((file) => [file, "long"] as const),
+  ...longSimulations.map((file) => [file, "simulations"] as const),
   ...drillsOnly.map((file) => [file, "drills"] as const),
 ];
 

@@ -46,7 +46,7 @@ test("a file in a new folder of tests/ is rejected until a part has that folder"
 
 test("the recorded times of the gate's files fit its budget", () => {
   // Two cores have 1,800 CPU seconds in 15 minutes. The rest is for installation, the static checks, the search and the seeds.
-  const cpuSecondsMax = 1200;
+  const cpuSecondsMax = 1150;
   const times = recordedTimes();
   assert.deepEqual(
     bySuite.get("processes")?.filter((file) => times[file] === undefined),
