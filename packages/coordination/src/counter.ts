@@ -176,7 +176,8 @@ export class Counter {
       sum += amount;
       magnitude += Math.abs(amount);
     }
-    if (magnitude > additionMagnitudeMax) return false;
+    // `add(0)` must not become a put.
+    if (magnitude === 0 || magnitude > additionMagnitudeMax) return false;
     const key = toBytes(this.key);
     let sent = await batcher.add(key, sum);
     for (let tries = 1; sent?.result.isOvertaken === true && tries < triesMax; tries++)
@@ -262,11 +263,13 @@ export class Counter {
     });
     const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
     const hasRaise = additions.some(({ kind }) => kind === "raise");
+    // Migration: in data that release 0.7.0 has restored, any put counts as a raise, and `add(0)` is none.
+    const isRead = exists && !hasRaise && additions.every(({ amount }) => amount === 0);
     const marks = hasRaise ? [op.put(guard.raiseKey, String(total)), op.delete(guard.importKey)] : [];
     const sentMs = clock.now();
     const result = await beginTxn(caller)
       .if(unchanged, ...terms.conditions)
-      .do(op.put(key, String(total)), ...marks)
+      .do(isRead ? op.get(key) : op.put(key, String(total)), ...marks)
       .else(op.get(key))
       .commit(hasBatch || hasRaise ? archivedWrite : {});
     if (!result.succeeded) {
