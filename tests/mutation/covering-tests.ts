@@ -48,6 +48,7 @@ const foldersDefault = [
   "tests/machine-member",
   "tests/member",
   "tests/server",
+  "tests/sim/regressions.test.ts",
 ];
 const cacheFolder = join(root, "node_modules/.cache/quorate/coverage");
 /** The number of test files in one process. */
