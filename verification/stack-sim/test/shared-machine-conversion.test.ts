@@ -104,6 +104,23 @@ for (const [mistake, factorOf] of Object.entries(lateSetUps))
       assert.equal(await corrected.propose("add", 1), 8);
     }, true));
 
+test("machine conversion: without memory for a second copy it stores nothing, and succeeds once there is room", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const former = await FormerMachine.create(client, prefix, tally);
+    await former.append("store", { key: "large", length: 100_000 });
+    const a = await client.machine("tally", tally);
+    const before = await storedKeys(client);
+    const { dataBudget } = client["coordinator"];
+    const filling = 2 * dataBudget["pool"].limitBytes;
+    dataBudget.add(filling);
+    await assert.rejects(a.activate(), { code: "too-large", message: /second copy.*--max-old-space-size/ });
+    assert.deepEqual(await storedKeys(client), before);
+    dataBudget.add(-filling);
+    await a.activate();
+    assert.equal(await a.propose("drop", "large"), true);
+  }));
+
 test("machine conversion: a replay that meets an uninitialized constant is not converted", () =>
   withClients(async ({ start }) => {
     const { client } = start("a");
