@@ -111,13 +111,18 @@ test("stop() resolves in an otherwise idle process, although a compaction has le
     for (let start = 0; start < 3; start++) {
       const member = await startStoreMember(${JSON.stringify(settings)});
       const put = (_, at) => member.execute(putRequest({ key: Buffer.from(String(at % 10)) }));
-      for (let round = 0; round < 3; round++) await Promise.all(Array.from({ length: 1000 }, put));
-      await member.compact(member.store.revision, false);
       const { store } = member;
-      while (store.flushing || store.pendingEntries === 0 || store.durableIndex() < store.appliedIndex) {
-        if (!store.flushing && store.durableIndex() < store.appliedIndex) store.flush();
-        await new Promise(setImmediate);
-      }
+      const hasRecordsLeft = () =>
+        !store.flushing && store.pendingEntries > 0 && store.durableIndex() >= store.appliedIndex;
+      // One commit can take a compaction's entry and all its records. Another compaction then follows.
+      do {
+        for (let round = 0; round < 3; round++) await Promise.all(Array.from({ length: 1000 }, put));
+        await member.compact(store.revision, false);
+        for (const endMs = performance.now() + 2000; !hasRecordsLeft() && performance.now() < endMs;) {
+          if (!store.flushing && store.durableIndex() < store.appliedIndex) store.flush();
+          await new Promise(setImmediate);
+        }
+      } while (!hasRecordsLeft());
       await member.stop();
     }
     console.log("stopped");`;
