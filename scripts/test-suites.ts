@@ -30,7 +30,7 @@ const gateProcesses = filesOf({
   "tests/etcd-clients": "npm-etcd3 npm-etcd3-auth npm-etcd3-retries npm-etcd3-watch",
   "tests/guarantees": "guarantees",
   "tests/limits": "rows shared-state",
-  "tests/machine-member": "disk-backup disk-throws outcomes sqlite-machines typed-machine",
+  "tests/machine-member": "disk-backup disk-throws sqlite-machines typed-machine",
   "tests/member": "moved operations repair",
   "tests/mutation": "mutants test-process",
   "tests/packaging": "installation",
