@@ -6,13 +6,15 @@ import { createSecureServer } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { CallContext } from "@quorate/server";
+import { SpanStatusCode } from "@opentelemetry/api";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
+import { type CallContext, RpcCode } from "@quorate/server";
 import { scratch } from "@quorate/testkit";
 import { given } from "@quorate/testkit/fixtures/server/given";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { FlagValues } from "../src/config/flag-values.ts";
 import { readTracing } from "../src/settings/tracing-settings.ts";
-import { openTracing, type TracingSettings } from "../src/tracing/tracing.ts";
+import { openTracing, type TracingSettings, tracingWith } from "../src/tracing/tracing.ts";
 
 function settingsOf(line: string, env: Record<string, string> = {}) {
   return readTracing(new FlagValues(given({ args: line }).assignments), env);
@@ -94,12 +96,7 @@ test("traces reach a collector", async () => {
   await tracing.close();
   const text = await received.promise;
   assert.match(text, /^\/v1\/traces /);
-  for (const part of [
-    "etcdserverpb.KV/Put",
-    "service.instance.id",
-    "rpc.grpc.status_code",
-    ids?.trace_id ?? "?",
-  ])
+  for (const part of ["etcdserverpb.KV/Put", "service.instance.id", "rpc.status_code", ids?.trace_id ?? "?"])
     assert.ok(text.includes(part), text);
   const troubles: (string | null)[] = [];
   const lost = await openTracing({ ...settings, url: `http://127.0.0.1:${port}/elsewhere` }, (trouble) =>
@@ -110,6 +107,27 @@ test("traces reach a collector", async () => {
   assert.equal(troubles.length, 1);
   assert.notEqual(troubles[0], null);
   collector.close();
+});
+
+test("a call's span names its status, and is an error only if the server has failed", async () => {
+  const exporter = new InMemorySpanExporter();
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+  const { calls } = tracingWith(provider.getTracer("test"));
+  const call: Partial<CallContext> = { path: "/etcdserverpb.KV/Put", metadata: () => null, via: "grpc" };
+  for (const code of Object.values(RpcCode)) calls.begin(call as CallContext)?.end(code, "why");
+  await provider.forceFlush();
+  const spans = exporter.getFinishedSpans();
+  assert.deepEqual(
+    spans
+      .filter(({ status }) => status.code === SpanStatusCode.ERROR)
+      .map((span) => span.attributes["error.type"]),
+    ["UNKNOWN", "DEADLINE_EXCEEDED", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"],
+  );
+  assert.deepEqual(spans[RpcCode.canceled]?.attributes, {
+    "rpc.system.name": "grpc",
+    "rpc.method": "etcdserverpb.KV/Put",
+    "rpc.status_code": "CANCELLED",
+  });
 });
 
 test("OTEL_RESOURCE_ATTRIBUTES names service and instance unless a flag or OTEL_SERVICE_NAME does", () => {
