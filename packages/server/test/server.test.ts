@@ -59,6 +59,8 @@ describe("a server", () => {
     await call.ended;
     const text = await (await fetch(`${server.metricsUrls[0]}/metrics`)).text();
     for (const name of metricNames) assert.match(text, new RegExp(`^${name}[ {]`, "m"), name);
+    for (const [, name] of text.matchAll(/^(\w+)\{quantile=/gm))
+      assert.ok(text.includes(`TYPE ${name} summary`));
     assert.match(
       text,
       /^grpc_server_handled_total\{grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Range",grpc_code="InvalidArgument"\} 1$/m,

@@ -112,6 +112,11 @@ export class MetricSet {
     this.add(name, help, "counter", () => linesOf(name, read()));
   }
 
+  /** Registers a summary of quantiles alone, each with the label `quantile`. */
+  summary(name: string, help: string, read: () => Series<number>): void {
+    this.add(name, help, "summary", () => linesOf(name, read()));
+  }
+
   histogram(name: string, help: string, read: () => Series<Buckets>): void {
     this.add(name, help, "histogram", () => {
       const series = read();

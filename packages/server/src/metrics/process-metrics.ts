@@ -129,7 +129,7 @@ export class ProcessMetrics {
     const delay = new EventLoopDelay().start();
     this.delay = delay;
     let stalls: { readonly atMs: number; readonly ms: number }[] = [];
-    metricSet.gauge(
+    metricSet.summary(
       "event_loop_delay_seconds",
       "Event-loop delay since the last scrape by any client.",
       () => {
@@ -141,7 +141,7 @@ export class ProcessMetrics {
         return delays.map(({ quantile, ms }) => [{ quantile: String(quantile / 100) }, ms / 1000]);
       },
     );
-    // Must be read after the gauge above, which samples for both.
+    // Must be read after the summary above, which samples for both.
     metricSet.gauge(
       "quorate_event_loop_stall_seconds",
       "Longest event-loop stall in about the last minute. The value can be up to 0.1 s too low if the process was idle before the stall.",
