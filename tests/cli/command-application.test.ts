@@ -501,8 +501,12 @@ suite("map", { timeout: 60_000 }, () => {
     const flags = await cluster.map("flags");
     await flags.set("beta", false);
     const key = "/quorate/map/flags/beta";
+    const setFrom = (stdin: string) => runCommand(["map", "set", "flags", "beta", endpoints], { stdin });
     for (const [result, message] of [
-      [await run("map", "set", "flags", "beta", "on"), /not JSON/],
+      [await run("map", "set", "flags", "beta", "on"), /not JSON: .*'o'.*quotes inside the shell's/],
+      [await setFrom('{\n  "a": 1,\n}\n'), /not JSON: [^;]*line 3 column 1[^;]*$/],
+      [await setFrom("```json\n{}\n```\n"), /not JSON: Unexpected token '`'.* is not valid JSON\n/],
+      [await setFrom("\n"), /not JSON: it is empty\n/],
       [
         await run("map", "set", "flags", "beta", '"true"'),
         /is a boolean, and the new value is a string; add --force/,

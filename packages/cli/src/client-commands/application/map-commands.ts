@@ -105,11 +105,14 @@ treats a value that fails it as missing. A value of another type than the presen
       } catch (error) {
         throw badArguments(`the value of "${key}": ${(error as Error).message}`);
       }
-      const value = parse(json);
-      if (value === undefined)
-        throw badArguments(
-          `the value of "${key}" is not JSON; a text needs quotes inside the shell's, as in '"blue"'`,
-        );
+      let value: unknown;
+      try {
+        value = JSON.parse(json);
+      } catch (error) {
+        const cause = json.trim() === "" ? "it is empty" : (error as Error).message;
+        const advice = given === undefined ? "" : `; a text needs quotes inside the shell's, as in '"blue"'`;
+        throw badArguments(`the value of "${key}" is not JSON: ${cause}${advice}`);
+      }
       rejectRoundedIntegers(json);
       const { ClientError, createClient } = await import("@quorate/client");
       const client = createClient({
