@@ -9,6 +9,8 @@ import { simulate } from "./simulated-deployment.ts";
 
 const graceMs = 14_000;
 const recoveryMs = graceMs + 10_000;
+/** The same without `recoverAfterMs`. */
+const defaultRecoveryMs = 42_000 + 10_000;
 
 function scenario(
   title: string,
@@ -221,13 +223,13 @@ scenario(
   async (deployment, [a, b, c]) => {
     const heal = deployment.partition([c]);
     deployment.dns.respond = (pod, records) => (pod === c ? [c.address] : records);
-    await deployment.round.sleep(45_000);
+    await deployment.round.sleep(defaultRecoveryMs);
     assert.match(c.status?.message ?? "", /may only be cut off/);
     heal();
     await deployment.settle();
     infrastructureOf(deployment.round.testbed).closeConnectionsAtDeath();
     for (const pod of [a, b]) deployment.kill(pod);
-    await assertWork(deployment, [c], "survivor", 45_000);
+    await assertWork(deployment, [c], "survivor", defaultRecoveryMs);
   },
   { recoverAfterMs: undefined },
 );
@@ -276,7 +278,12 @@ scenario(
     await deployment.round.sleep(8000);
     for (const pod of [a, b]) deployment.kill(pod);
     const last = deployment.restart(c, true);
-    await assertWork(deployment, [last, deployment.launch(), deployment.launch()], "survivor", 45_000);
+    await assertWork(
+      deployment,
+      [last, deployment.launch(), deployment.launch()],
+      "survivor",
+      defaultRecoveryMs,
+    );
     assert.ok(await last.client.get("kept"));
   },
   { recoverAfterMs: undefined },
@@ -416,7 +423,7 @@ scenario(
     await deployment.untilReady([visitor]);
     deployment.kill(visitor);
     deployment.dns.respond = () => "failure";
-    await deployment.round.sleep(35_000);
+    await deployment.round.sleep(42_000);
     assert.deepEqual(pods.map(isUnavailable), [false, false, false]);
   },
   { recoverAfterMs: undefined },
@@ -495,7 +502,7 @@ for (const fate of ["stays down", "is cut off"])
       if (fate === "stays down") deployment.crash(last);
       const next = first.map((pod) => deployment.restart(pod, true));
       if (fate === "stays down") {
-        await assertWork(deployment, next, "survivor", 45_000);
+        await assertWork(deployment, next, "survivor", defaultRecoveryMs);
         await deployment.untilReady([deployment.restart(last, true)]);
       } else {
         // Nothing stops a side of a list, so the others must not continue beside it.
@@ -509,7 +516,7 @@ for (const fate of ["stays down", "is cut off"])
         await deployment.untilReady(next);
         assert.ok(await next[0]?.client.get("late"));
       }
-      await deployment.round.sleep(45_000);
+      await deployment.round.sleep(defaultRecoveryMs);
       await deployment.settle();
       assert.equal(new Set(deployment.pods.map(({ status }) => status?.leader)).size, 1);
       assert.ok(await next[0]?.client.get("kept"));
@@ -539,7 +546,7 @@ for (const recoverAfterMs of [graceMs, undefined])
     async (deployment, [a, b, c]) => {
       await deployment.stop([c]);
       const next = [deployment.restart(a, false), deployment.restart(b, false)];
-      await deployment.round.sleep(recoverAfterMs ? graceMs - 1000 : 45_000);
+      await deployment.round.sleep(recoverAfterMs ? graceMs - 1000 : defaultRecoveryMs);
       for (const pod of next) assert.match(pod.lastLine, /found 2 of 3 founders.*start more, or lower/);
       if (recoverAfterMs === undefined) return;
       await assertWork(deployment, next, "empty", 8000);

@@ -118,12 +118,12 @@ test("disks: a forced start recovers the survivor once, although its flag stays 
     await cluster.until(() => cluster.running.length === 3);
   }));
 
-test("temporary: the survivor continues after 35 s, and the majority joins it when it returns", () =>
+test("temporary: the survivor continues after 42 s, and the majority joins it when it returns", () =>
   deploy(temporary, async (deployment, [a, b, c]) => {
     for (const pod of [a, b]) deployment.crash(pod);
     const relist = deployment.unlist([a, b]);
     const waitedMs = await untilSuccessor(deployment, [c]);
-    assert.ok(waitedMs >= 35_000 && waitedMs < 40_000, `${waitedMs} ms`);
+    assert.ok(waitedMs >= 42_000 && waitedMs < 47_000, `${waitedMs} ms`);
     await deployment.untilWorking([c]);
     await c.client.put("later", "");
     relist();

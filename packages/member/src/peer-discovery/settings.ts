@@ -24,8 +24,8 @@ export type AutopilotTiming = {
   readonly startTimeoutMs?: number | undefined;
 };
 
-/** Longer than the 30 s for which CoreDNS caches a response by default. */
-const recoverAfterMsDefault = 35_000;
+/** CoreDNS caches a response for 30 s by default, and a response may be five sevenths of this time old. */
+const recoverAfterMsDefault = 42_000;
 
 /** @internal */
 export const autopilotTimingDefault: AutopilotTiming = {

@@ -71,10 +71,10 @@ export type JoinOptions = {
   /**
    * For temporary replicas: how long a majority of the voters must be gone before the other replicas continue without them. The
    * survivor with the most recent data continues; if there is no survivor, the store starts empty. While this option is unset, a
-   * survivor must also have seen the voters' connections close. Setting any number, even 35,000, drops that condition: a silent
+   * survivor must also have seen the voters' connections close. Setting any number, even 42,000, drops that condition: a silent
    * voter then counts as gone once DNS stops listing it. So set a number only if your DNS meets the assumptions in
    * docs/guarantees.md#assumptions. The minimum is 14,000. `Infinity` turns this recovery off, and so does an `archive`. Default:
-   * unset, which waits 35,000.
+   * unset, which waits 42,000.
    */
   readonly recoverAfterMs?: number | undefined;
   /**

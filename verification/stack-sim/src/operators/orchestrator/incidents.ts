@@ -202,7 +202,7 @@ function without(pods: readonly Pod[], others: readonly Pod[]): Pod[] {
 }
 
 /** A time that ends before, during or after a recovery. */
-function aboutGraceMs({ round, recoverAfterMs = 35_000 }: Deployment): number {
+function aboutGraceMs({ round, recoverAfterMs = 42_000 }: Deployment): number {
   return round.random.between(recoverAfterMs / 2, recoverAfterMs + 5000);
 }
 

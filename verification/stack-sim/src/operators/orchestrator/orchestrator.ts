@@ -123,12 +123,12 @@ async function prepareIncident(deployment: Deployment, first: string): Promise<r
     work,
     round: { random },
   } = deployment;
-  const graceMs = random.chance(200_000) ? 35_000 : 14_000;
+  const graceMs = random.chance(200_000) ? 42_000 : 14_000;
   const second = random.chance(200_000) ? random.pick(Object.entries(incidents)) : null;
   const extraPods = random.pick([0, 0, 0, 1, 1, 4]);
   // Without the option, a member must see the processes end.
   const isDefault =
-    graceMs === 35_000 && extraPods < 4 && ![first, second?.[0]].includes("partition with eviction");
+    graceMs === 42_000 && extraPods < 4 && ![first, second?.[0]].includes("partition with eviction");
   if (isDefault) infrastructureOf(deployment.round.testbed).closeConnectionsAtDeath();
   else deployment.recoverAfterMs = graceMs;
   deployment.dnsLagMs = random.pick([0, 300, graceMs / 4]);
