@@ -21,7 +21,7 @@ export type MemberLog = Pick<
   | "read"
   | "close"
 > &
-  Partial<LogMaintenance & Pick<LogStore, "volume">>;
+  Partial<LogMaintenance & Pick<LogStore, "volume" | "directory">>;
 
 /** The methods that check a log's files and manage their space. */
 export type LogMaintenance = Pick<

@@ -59,7 +59,8 @@ export {
 export { checkFree, makeDirectory, withNewLog } from "./new-directory.ts";
 export { findRunningMember, openDiscovery } from "./peer-discovery/node-discovery.ts";
 export { followOwnHost, waitForOwnHost } from "./peer-discovery/own-host.ts";
-export { storedRoster } from "./replica/stored-roster.ts";
+export { rosterOf } from "./replica/roster.ts";
+export { peekRoster, storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks, StartPlan } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {

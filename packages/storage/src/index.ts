@@ -49,6 +49,7 @@ export { keepDamaged } from "./repair/kept-files.ts";
 /** @internal */
 export { ContentChecksum } from "./snapshots/content-checksum.ts";
 export { type SnapshotDraft, type SnapshotOffer, type SnapshotReader } from "./snapshots/snapshot-store.ts";
+export { readNewestSnapshot } from "./snapshots/snapshot-survey.ts";
 export { asStorageError, StorageError, type StorageErrorCode } from "./storage-error.ts";
 /** @internal */
 export { Volume, type VolumeClaim } from "./volume.ts";

@@ -205,6 +205,11 @@ export class LogStore {
     };
   }
 
+  /** For messages. @internal */
+  get directory(): string {
+    return this.deps.directory;
+  }
+
   /** When the write in flight was begun, by the caller's clock; null if there is none. For a watchdog. */
   get busySince(): number | null {
     return this.deps.writer.busySince;

@@ -26,6 +26,7 @@ import {
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
+import { checkOwnLog } from "./own-log.ts";
 import { repairableState } from "./repairable-state.ts";
 import { continueAsSurvivor } from "./rescue.ts";
 import { readRestoredOn } from "./snapshots/restored-member.ts";
@@ -114,6 +115,7 @@ export async function startStoreMemberOn(
   const host = { ...givenHost, logOptions };
   const directory = new DataDirectory(host.disk, given);
   const settings = { ...given, limits: { ...(memory && limitsWithin(memory)), ...given.limits } };
+  await checkOwnLog(host, directory);
   const storeMember = await startFromDirectory(host, settings, {
     ...hooks,
     directory,

@@ -62,7 +62,8 @@ export function repairableState(
   };
 }
 
-function isDamage(error: Error): boolean {
+/** Whether an error means that the database is damaged. */
+export function isDamage(error: Error): boolean {
   return error instanceof StoreError
     ? error.code === "corrupt" || (error.cause instanceof Error && isLmdbDamage(error.cause))
     : isLmdbDamage(error);

@@ -37,6 +37,7 @@ import {
 import { Store, StoreMachine } from "@quorate/store";
 import { beginCluster, floorOf, type Loss, type TokenFloor } from "./begin-cluster.ts";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
+import { checkLogOfRestored } from "./own-log.ts";
 import { registryBackupOf, writeRegistryBackup } from "./registry-backup.ts";
 
 /** The directories of a surviving member's data. */
@@ -203,6 +204,7 @@ export async function rescueSurvivorsOn(
       settings.signal?.throwIfAborted();
       const copyDir = joinPath(draftDir, `copy-${number}`);
       try {
+        await checkLogOfRestored(host, new DataDirectory(disk, place));
         await copySurvivor(disk, place, copyDir);
         const found = await surveyStoreMemberOn(host, { dataDir: copyDir });
         all.push({ ...place, found, damage: null });
@@ -361,6 +363,7 @@ async function withSurvivor<Value>(
   const identity = await readMemberIdentityOn(host.disk, logDir);
   if (identity === null)
     throw definiteError("invalid", `${logDir} contains no member log: there is nothing to rescue`);
+  await checkLogOfRestored(host, new DataDirectory(host.disk, place));
   const log = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
   try {
     return await use(identity, log);

@@ -19,6 +19,7 @@ import {
   type NodeId,
 } from "@quorate/raft";
 import { lockedOrigin, voterListId } from "../ids.ts";
+import { isRescueRequester } from "../migrations.ts";
 import { describeMember } from "../terms.ts";
 
 /** What the autopilot knows of a member that it manages. Every release stores the fields that it does not know unchanged. */
@@ -375,6 +376,18 @@ export class Roster {
     return this.isRemoved(id) || (mayBeForgotten && memberAt < (this.versions.at(-1)?.index ?? 0));
   }
 
+  /**
+   * Whether a log with this roster may continue a state that has the other: both are of one cluster incarnation, or this one was
+   * forced in place from the state's.
+   * @internal
+   */
+  continues(state: Roster): boolean {
+    const last = state.versions.at(-1);
+    if (this.incarnation === state.incarnation || last === undefined) return true;
+    const at = this.versions.findIndex(({ index, term }) => index === last.index && term === last.term);
+    return at >= 0 && this.versions.slice(at + 1).some(({ by }) => isRescueRequester(by));
+  }
+
   /** Configurations, oldest first; the last is in force. */
   history(): readonly ConfigVersion[] {
     return this.versions;
@@ -425,6 +438,13 @@ export class Roster {
       throw new FormatError(`the roster in a snapshot is incomplete: ${String(error)}`);
     }
   }
+}
+
+/** Decodes a roster. @throws FormatError @internal */
+export function rosterOf(bytes: Uint8Array): Roster {
+  const roster = new Roster();
+  roster.decode(bytes);
+  return roster;
 }
 
 /** A member as any format has it. */

@@ -9,7 +9,8 @@ import type { DurableState, PacedWriter, StateMachine } from "@quorate/foundatio
 import type { Snapshot } from "@quorate/raft";
 import type { CompleteLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
-import { type Head, HeadSplitter } from "./replica-head.ts";
+import { type Head, HeadSplitter, sidecarNames } from "./replica-head.ts";
+import { rosterOf } from "./roster.ts";
 
 /** An in-memory machine builds objects from its snapshot, which is far more work per byte than copying it to a disk. */
 const pieceBytes = 64 * 1024;
@@ -34,8 +35,10 @@ export async function loadReplica(
     return true;
   }
   if (durable.appliedIndex === 0 && latest.metadata.index === 0) return false;
+  const head = latest.metadata.index > 0 ? await readHead(log, latest) : null;
+  if (head !== null) checkSameCluster(durable, log, head);
   checkAgainstLog(durable, log);
-  const isLight = latest.metadata.index > 0 && (await readHead(log, latest)).kind === "light";
+  const isLight = head?.kind === "light";
   if (isLight && durable.appliedIndex < latest.metadata.index) throw stateLost(durable, latest);
   if (durable.appliedIndex > 0 && isCovered(durable, log) && replica.resume()) return true;
   if (isLight || latest.metadata.index === 0) throw stateLost(durable, latest);
@@ -46,6 +49,16 @@ export async function loadReplica(
 /** Whether the log continues from the state's last entry. */
 function isCovered({ appliedIndex }: DurableState, { storage }: CompleteLog): boolean {
   return appliedIndex >= storage.firstIndex() - 1;
+}
+
+/** The error starts no repair, which would replace a restored state with the former cluster's. @throws MemberError `refused` */
+function checkSameCluster(durable: DurableState, { directory }: CompleteLog, head: Head): void {
+  const stored = durable.sidecar(sidecarNames.roster);
+  if (stored === null || rosterOf(head.roster).continues(rosterOf(stored))) return;
+  throw definiteError(
+    "refused",
+    `the log${directory === undefined ? "" : ` in ${directory}`} and the state on disk belong to different clusters, as after a restore or a rescue; move that log away, and start with the log that was created with the state`,
+  );
 }
 
 /** @throws MemberError if the state is of entries that the log does not have, or has otherwise */

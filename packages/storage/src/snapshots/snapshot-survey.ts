@@ -4,9 +4,11 @@
 
 import type { SnapshotMetadata } from "@quorate/raft";
 import { type Disk, joinPath } from "../disk/disk.ts";
-import { parseSnapshotName } from "../layout.ts";
+import { type Identity, logSeedOf } from "../identity.ts";
+import { parseSnapshotName, snapshotName } from "../layout.ts";
 import { corrupt, StorageError } from "../storage-error.ts";
 import { SnapshotFileReader } from "./snapshot-file.ts";
+import { blockBytes } from "./snapshot-format.ts";
 
 /** The snapshots of one directory. */
 export type SnapshotSurvey = {
@@ -60,4 +62,30 @@ export async function surveySnapshots(
     }
   }
   return { valid, sizes, newest: valid.at(-1) ?? null, problems, damaged: problems.at(-1) ?? null };
+}
+
+/**
+ * Reads the newest valid snapshot of a log that is not open, and changes nothing. Yields nothing if there is none.
+ * @throws StorageError `corrupt`, `version`; DiskError
+ * @internal
+ */
+export async function* readNewestSnapshot(
+  disk: Disk,
+  directory: string,
+  identity: Identity,
+): AsyncGenerator<Uint8Array, void, void> {
+  const logSeed = logSeedOf(identity);
+  const { newest } = await surveySnapshots(disk, directory, await disk.list(directory), logSeed);
+  if (newest === null) return;
+  const path = joinPath(directory, snapshotName(newest.index, newest.term));
+  const reader = await SnapshotFileReader.open(disk, path, logSeed);
+  try {
+    for (let offset = 0; offset < reader.trailer.totalBytes;) {
+      const chunk = await reader.read(offset, blockBytes);
+      offset += chunk.length;
+      yield chunk;
+    }
+  } finally {
+    await reader.close();
+  }
 }
