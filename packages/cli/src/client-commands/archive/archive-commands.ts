@@ -252,7 +252,8 @@ Is that cluster lost, or stopped for good? Type yes to restore: `,
       io.stderr.write(`
 Start its member with the usual flags, including --archive, and with
   ${identity.map(shellWord).join(" ")}
-If it uses --wal-dir, first move ${dataDir}/log there.
+If it uses --wal-dir, first empty that directory and move the contents of
+${dataDir}/log there.
 Then start the others with empty directories. With --join they join by
 themselves; otherwise add each one: quorate member add NAME --peer-urls URL
 If no member has a disk, delete the directory, and repeat this command without

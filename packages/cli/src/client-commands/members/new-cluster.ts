@@ -120,6 +120,7 @@ export function nextSteps(
   return `
 Start ${self.name} as before, but with
   ${flags.map(shellWord).join(" ")}
-and without --wal-dir, or move ${new DataPaths({ dataDir: newDataDir }).logDir} there.
+and without --wal-dir, or empty that directory and move the contents of
+${new DataPaths({ dataDir: newDataDir }).logDir} there.
 ${lost.length === 0 ? "" : growing}`;
 }
