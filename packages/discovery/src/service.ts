@@ -147,9 +147,9 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
   }
 
   /**
-   * Sends an HTTP request to an instance and returns a `fetch` response. Idempotent HTTP methods count as idempotent
-   * calls. The timeout covers the response headers, and `signal` also the body. Reading the body throws ClientError
-   * `timeout` after five minutes without data, or after the timeout if that is longer.
+   * Sends an HTTP request to an instance and returns a `fetch` response. A request that has been sent is repeated only if
+   * its method reads, or with `isIdempotent`. The timeout covers the response headers, and `signal` also the body.
+   * Reading the body throws ClientError `timeout` after five minutes without data, or after the timeout if that is longer.
    */
   async fetch(path: string, options: FetchOptions = {}): Promise<Response> {
     rule.text("the path of a fetch", path);

@@ -1,12 +1,14 @@
-/** Service calls fail over to a working instance, and never repeat a non-idempotent request. */
+/** Service calls fail over to a working instance, and never repeat a write by default. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Agent, createServer, type RequestListener, type Server, type ServerResponse } from "node:http";
+import { createServer as createHttp2Server } from "node:http2";
 import { type AddressInfo, connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { brotliCompressSync, deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
+import { credentials, Client as GrpcClient } from "@grpc/grpc-js";
 import { ClientError } from "@quorate/client";
 import { freePort, Subprocess, until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -182,6 +184,63 @@ describe("a service call", () => {
     assert.deepEqual(asked.splice(0), ["POST"]);
     await assert.rejects(service.fetch("/"), { code: "ECONNRESET" });
     assert.deepEqual(asked.splice(0), ["GET", "GET", "GET"]);
+  });
+
+  for (const [failure, fail] of Object.entries<RequestListener>({
+    "a timeout": () => undefined,
+    "a broken connection": ({ socket }) => socket.destroy(),
+    "a 503": (_, response) => response.writeHead(503).end(),
+  }))
+    test(`that writes is sent again after ${failure} only with isIdempotent`, async (context) => {
+      let failing = "";
+      const received: string[] = [];
+      const port = await listen(context, (request, response) => {
+        received.push(request.method ?? "");
+        if (request.method !== failing) return void response.end();
+        failing = "";
+        fail(request, response);
+      });
+      const { service } = await serve(context, [port, port]);
+      const succeeds = (method: string, options = {}): Promise<boolean> => {
+        failing = method;
+        return service.fetch("/", { method, ...options }).then(
+          ({ ok }) => ok,
+          () => false,
+        );
+      };
+      assert.deepEqual([await succeeds("PUT"), await succeeds("DELETE")], [false, false]);
+      assert.equal(await succeeds("PUT", { isIdempotent: true }), true);
+      assert.deepEqual(received, ["PUT", "DELETE", "PUT", "PUT"]);
+    });
+
+  test("over gRPC is repeated only if the caller's own library has not sent it", async (context) => {
+    const send = (host: string): Promise<unknown> => {
+      const client = new GrpcClient(host, credentials.createInsecure(), { "grpc.enable_http_proxy": 0 });
+      const { promise, reject } = Promise.withResolvers();
+      client.makeUnaryRequest("/shop/Pay", (text: string) => Buffer.from(text), String, "order", reject);
+      return promise.finally(() => client.close());
+    };
+    const attemptsAt = async (port: number): Promise<number> => {
+      const { service } = await serve(context, [port]);
+      let attempts = 0;
+      const work = ({ host }: { host: string }): Promise<unknown> => {
+        attempts++;
+        return send(host);
+      };
+      await assert.rejects(service.call(work, { triesMax: 2, timeoutMs: 10_000 }), { code: 14 });
+      return attempts;
+    };
+    assert.equal(await attemptsAt(await freePort()), 2);
+    // An instance has done its work, and passes on the error of another service.
+    for (const text of ["too many requests", "No connection established"]) {
+      const headers = { "content-type": "application/grpc", "grpc-status": 14, "grpc-message": text };
+      const server = createHttp2Server().on("stream", (stream) =>
+        stream.resume().respond(headers, { endStream: true }),
+      );
+      await once(server.listen(0, "127.0.0.1"), "listening");
+      context.after(() => void server.close());
+      assert.equal(await attemptsAt((server.address() as AddressInfo).port), 1, text);
+    }
   });
 
   test("retries a 503 on another instance, and returns it if all fail", async (context) => {

@@ -13,7 +13,11 @@ import type { Target } from "./target.ts";
 
 /** Options of a call. */
 export type CallOptions<T = unknown> = {
-  /** Allows a retry after any failure. Default false: retry only if the instance certainly never received the call. */
+  /**
+   * Allows a retry after any failure. The earlier attempt may still take effect after the call has returned, so set it for a write only if
+   * that cannot undo a later one. Default: true for a `fetch` with GET, HEAD, OPTIONS or TRACE. Other calls are retried only if the instance
+   * certainly never received them.
+   */
   readonly isIdempotent?: boolean;
   /** Timeout of each attempt; default: the service's. Infinity: no limit. */
   readonly timeoutMs?: number;

@@ -24,8 +24,8 @@ export type FetchOptions = Omit<CallOptions, "isFailure" | "isFault"> & {
   readonly agent?: Agent;
 };
 
-/** Methods that may be done twice (RFC 9110 §9.2.2). */
-const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]);
+/** Methods that only read (RFC 9110 §9.2.1). PUT and DELETE are idempotent too, but a late attempt would undo a later write. */
+const readingMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS", "TRACE"]);
 /** Another instance may do better: 502, 503, 504. */
 const failures: ReadonlySet<number> = new Set([502, 503, 504]);
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
@@ -37,7 +37,7 @@ const keptConnections = new Agent({ keepAlive: true, timeout: 55_000 });
 
 /** Options of the call behind a request. */
 export function callOptionsOf(options: FetchOptions): CallOptions<Response> {
-  const { method = "GET", isIdempotent = idempotentMethods.has(method.toUpperCase()) } = options;
+  const { method = "GET", isIdempotent = readingMethods.has(method.toUpperCase()) } = options;
   return { ...options, isIdempotent, isFailure: ({ status }) => failures.has(status) };
 }
 

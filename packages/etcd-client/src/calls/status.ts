@@ -134,8 +134,13 @@ export function statusError(
   });
 }
 
+/** Whether the gRPC library uses this text for a request that no server has read. */
+export function isNotSentText(text: string): boolean {
+  return notSentTexts.some((start) => text.startsWith(start));
+}
+
 function meaningOf(code: number, text: string): Meaning {
-  if (notSentTexts.some((start) => text.startsWith(start))) {
+  if (isNotSentText(text)) {
     if (text.startsWith("Attempted")) return refused("too-large", "split the request into smaller ones");
     return refusedForNow("unavailable", "check the endpoints and that the servers run");
   }
