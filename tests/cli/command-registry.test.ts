@@ -16,6 +16,7 @@ import {
   type ListInstancesResponse,
   registryService,
 } from "@quorate/etcd-api";
+import { RegistryCalls } from "@quorate/operations/registry-calls";
 import { freePort, scratch } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { etcdIsAbsent, startEtcd } from "@quorate/testkit/fixtures/etcd";
@@ -154,6 +155,21 @@ describe("the registry of one member", () => {
     stream.send(FollowRequest.create({ confirmedIndex: index }));
     assert.equal(await printed(call("drain", "api-1")), "api-1 is drained: it receives no more calls\n");
     assert.equal((await call("drain", "api-2")).code, 1);
+  });
+
+  test("a drain that has been sent is repeated only with a fence, which spares a successor", async (context) => {
+    await printed(call("register", "cart", "--id", "cart-1", "--address", "10.0.0.3"));
+    const proxy = new Proxy(endpoint);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    await using client = createClient({ endpoints: [proxy.url] });
+    const drain = (fence: number) =>
+      new RegistryCalls(client, "default").drain("cart-1", 1, context.signal, fence);
+    const { fence } = await drain(0);
+    proxy.cutsLeft = 1;
+    assert.equal((await drain(fence)).known, true);
+    proxy.cutsLeft = 1;
+    await assert.rejects(drain(0), { outcome: "unknown" });
   });
 
   test("an instance is kept alive, re-registers after a loss, and deregisters gracefully", async () => {

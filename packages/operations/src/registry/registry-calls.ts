@@ -78,10 +78,10 @@ export class RegistryCalls<Connection extends RpcClient = RpcClient> {
     return (await this.call(methods.deregister, request)).known;
   }
 
-  /** With a fence above 0, drains only that incarnation. */
+  /** With a fence above 0, drains only that incarnation. Without one, the call is not repeated, because a late copy could hide a successor. */
   drain(id: string, limitMs: number, signal: AbortSignal, fence = 0): Promise<DrainResponse> {
     // The member responds when the limit is reached, so the call needs some extra time.
-    const options = { timeoutMs: limitMs + responseMs, signal, repeatable: true };
+    const options = { timeoutMs: limitMs + responseMs, signal, repeatable: fence > 0 };
     return this.call(methods.drain, { namespace: this.namespace, id, limitMs, fence }, options);
   }
 

@@ -110,12 +110,12 @@ async function drain(
   const beganMs = performance.now();
   let waitsFor: readonly string[] = [];
   const over = new AbortController();
-  const draw = async (): Promise<void> => {
-    for (let fence = 0; !over.signal.aborted;) {
-      // The callers that have not confirmed yet. The fence keeps these polls from draining a successor.
+  const draw = async (fence: number): Promise<void> => {
+    while (!over.signal.aborted) {
+      // The callers that have not confirmed yet.
       const poll = await registry.drain(id, 1, over.signal, fence);
       if (!poll.known) return;
-      ({ unconfirmed: waitsFor, fence } = poll);
+      waitsFor = poll.unconfirmed;
       const tookMs = performance.now() - beganMs;
       progress.show(() => drainText(id, tookMs, limitMs, waitsFor));
       await wait(lookMs, undefined, { signal: over.signal });
@@ -123,9 +123,14 @@ async function drain(
   };
   let report: DrainResponse;
   try {
-    const drained = registry.drain(id, limitMs, interrupt.signal);
-    if (io.stderr.isTTY === true) draw().catch(() => undefined);
-    report = await drained;
+    // Only this request has no fence, so no poll or retry can drain a successor.
+    report = await registry.drain(id, 1, interrupt.signal);
+    if (report.unconfirmed.length > 0) {
+      const drained = registry.drain(id, limitMs, interrupt.signal, report.fence);
+      if (io.stderr.isTTY === true && report.fence > 0) draw(report.fence).catch(() => undefined);
+      const last = await drained;
+      if (last.known) report = last;
+    }
   } catch (cause) {
     if (!interrupt.signal.aborted) throw cause;
     throw new CommandFailure(clientExitCode.signalled, `interrupted; ${plain(id)} stays hidden`, { cause });
