@@ -107,6 +107,27 @@ onSimulatedAndEtcd("leases", {}, (test) => {
     assert.notEqual(await other.get("kept"), null);
   });
 
+  test("a revocation that has been sent is not repeated if its ID may be granted again", async (rig) => {
+    const proxy = await rig.proxy((await rig.start()).url);
+    await using client = await rig.connect({ endpoints: [proxy.url] });
+    const revoke = async (options: { id?: bigint }, send: (lease: Lease) => Promise<void>): Promise<void> => {
+      const lease = await client.lease({ ttlSeconds: 600, ...options });
+      proxy.cutsLeft = 1;
+      await send(lease);
+    };
+    const unknown = { outcome: "unknown" };
+    await assert.rejects(
+      revoke({ id: 1n }, (lease) => lease.revoke()),
+      unknown,
+    );
+    await assert.rejects(
+      revoke({ id: 2n }, ({ id }) => client.revokeLease(id)),
+      unknown,
+    );
+    await revoke({ id: 3n }, ({ id }) => client.revokeLease(id, { repeatable: true }));
+    await revoke({}, (lease) => lease.revoke());
+  });
+
   test("a lease's signal aborts when another client revokes it or its own client closes", async (rig) => {
     const cluster = await rig.start();
     await using client = await rig.connect({ endpoints: cluster.endpoints });

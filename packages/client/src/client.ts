@@ -320,11 +320,14 @@ export class Client implements AsyncDisposable {
     return leases.map(({ id }) => id);
   }
 
-  /** Revokes any lease and deletes its keys. Succeeds if the lease does not exist. */
+  /**
+   * Revokes any lease and deletes its keys. Succeeds if the lease does not exist. After an unknown outcome, the call is retried only
+   * with `repeatable`, because a late copy would revoke a later lease with the same ID.
+   */
   async revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
     rule.id("the ID of a lease", id);
     checkOptions("revokeLease", options, callRules);
-    return revokeLease(this.caller, id, options);
+    return revokeLease(this.caller, id, { ...options, repeatable: options?.repeatable ?? false });
   }
 
   /**

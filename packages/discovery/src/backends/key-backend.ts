@@ -222,7 +222,8 @@ export class KeyBackend implements Backend {
         .filter((kv) => this.isOurs(kv))
         .map((kv) => kv.lease),
     );
-    for (const former of leases) if (former !== 0n) await client.revokeLease(former).catch(() => undefined);
+    for (const former of leases)
+      if (former !== 0n) await client.revokeLease(former, { repeatable: true }).catch(() => undefined);
     return result.revision;
   }
 

@@ -23,7 +23,7 @@ import { LeaseStream } from "./lease-stream.ts";
 export type LeaseOptions = CallOptions & {
   /** How long the lease lives without a renewal. The server may grant a longer time. */
   readonly ttlSeconds: number;
-  /** The ID that the lease should have. With this option, the grant is not retried after an unknown outcome. Default: a new ID. */
+  /** The ID that the lease should have. With this option, neither the grant nor the revocation is retried after an unknown outcome. Default: a new ID. */
   readonly id?: bigint;
   /**
    * Makes the client replace a lost lease as soon as possible, and call this function, which should put the keys again. If the
@@ -134,6 +134,8 @@ export class LeaseHub {
   private readonly regrants = new Map<Lease, AbortController>();
   /** Leases that were released while held, and whose revocation no server has confirmed yet. */
   private readonly revoking = new WeakSet<Lease>();
+  /** Leases whose ID the program has chosen, and may choose again. A late copy of a revocation would end that later lease. */
+  private readonly named = new WeakSet<Lease>();
   /** The lease that replaced another. */
   private readonly successors = new WeakMap<Lease, Lease>();
 
@@ -147,10 +149,12 @@ export class LeaseHub {
   }
 
   /** Grants a lease and keeps it alive. */
-  async grant(options: LeaseOptions): Promise<Lease> {
+  async grant(options: LeaseOptions, isNamed = options.id !== undefined): Promise<Lease> {
     const { id, ttl, sentMs } = await this.requestGrant(options);
     if (this.caller.lifetime.aborted) throw closedError();
-    return this.keepAlive(id, ttl, sentMs, options);
+    const lease = this.keepAlive(id, ttl, sentMs, options);
+    if (isNamed) this.named.add(lease);
+    return lease;
   }
 
   private async requestGrant(options: LeaseOptions): Promise<{ id: bigint; ttl: number; sentMs: number }> {
@@ -214,7 +218,7 @@ export class LeaseHub {
     for (let tries = 0; nextLeaseId !== undefined && tries < ownIdsMax; tries++) {
       try {
         this.drawnIds++;
-        return await this.grant({ ...options, id: nextLeaseId(kind), repeatable: true });
+        return await this.grant({ ...options, id: nextLeaseId(kind), repeatable: true }, false);
       } catch (error) {
         // It may be the lease of a first attempt whose response was lost. When its TTL began is unknown, so it is left to expire.
         if (toClientError(error).code !== "already-exists") throw error;
@@ -375,7 +379,8 @@ export class LeaseHub {
     if (this.held.has(lease)) this.revoking.add(lease);
     this.release(lease);
     if (this.revoking.has(lease)) {
-      await revokeLease(this.caller, lease.id, options);
+      const repeatable = options?.repeatable ?? !this.named.has(lease);
+      await revokeLease(this.caller, lease.id, { ...options, repeatable });
       this.revoking.delete(lease);
     }
     const successor = this.successors.get(lease);
@@ -455,11 +460,12 @@ export class LeaseHub {
   }
 }
 
-/** Revokes a lease by its ID; succeeds if it does not exist. Throws ClientError. */
+/** Revokes a lease by its ID; succeeds if it does not exist. The call is `repeatable` by default. Throws ClientError. */
 export async function revokeLease(caller: Caller, id: bigint, options: CallOptions): Promise<void> {
   try {
     const request = LeaseRevokeRequest.create({ id });
-    await caller.unary(leaseService.methods.leaseRevoke, request, { ...options, repeatable: true });
+    const repeatable = options.repeatable ?? true;
+    await caller.unary(leaseService.methods.leaseRevoke, request, { ...options, repeatable });
   } catch (error) {
     if (error instanceof ClientError && error.code === "lease-not-found") return;
     throw error;

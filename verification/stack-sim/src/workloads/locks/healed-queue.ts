@@ -76,7 +76,7 @@ export async function checkOrder(contention: Contention, client: Client, name: s
   const end = random.pick(["release", "delete", "revoke"] as const);
   if (end === "release") await first.release();
   else if (end === "delete") await client.delete(first.key);
-  else await client.revokeLease(first.lease.id);
+  else await client.revokeLease(first.lease.id, { repeatable: true });
   await contention.eventually("XL1", () =>
     first.signal.aborted ? null : `a holder has not noticed the ${end}`,
   );
@@ -143,5 +143,5 @@ export async function checkServices({ round }: Contention, client: Client, text:
   expect("a lock without a lease gets one", ownLease !== 0n);
   await client.rpc(unlock, { key });
   expect("unlocking empties the queue", (await client.leader(name)) === null);
-  await client.revokeLease(ownLease);
+  await client.revokeLease(ownLease, { repeatable: true });
 }
