@@ -1,10 +1,11 @@
-/** A singleton, a schedule or a machine that is declared again on the same client, as a module does under hot reload. */
+/** A singleton, a schedule or a machine that is declared again on the same client, by mistake or under hot reload. */
 
 import assert from "node:assert/strict";
 import type { Client, ClientError, Hold } from "@quorate/client";
 import { aborted, pause } from "@quorate/foundation";
 import { defineMachine } from "@quorate/machine/define";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { inDevelopment, withNodeEnv } from "@quorate/testkit/fixtures/node-env";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const yearly = "0 2 1 1 *";
@@ -33,8 +34,8 @@ onSimulatedAndEtcd("a name that is declared again", { timeout: 60_000 }, (test, 
       events.push(`first ends, held: ${(await client.txn().if(held).commit()).succeeded}`);
     });
     await rig.until(() => first.isActive);
-    client.singleton("one", () => events.push("second starts"));
-    const third = client.singleton("one", () => events.push("third starts"));
+    inDevelopment(() => client.singleton("one", () => events.push("second starts")));
+    const third = inDevelopment(() => client.singleton("one", () => events.push("third starts")));
     await rig.until(() => third.isActive);
     assert.deepEqual(await first.holder(), await third.holder());
     assert.deepEqual(events, ["first starts", "first ends, held: true", "third starts"]);
@@ -60,8 +61,10 @@ onSimulatedAndEtcd("a name that is declared again", { timeout: 60_000 }, (test, 
       events.push(`first ends, aborted: ${signal.aborted}`);
     });
     await rig.until(() => events.length > 0);
-    client.schedule("report", "*/2 * * * * *", () => events.push("second"), { onError: ignore });
-    client.schedule("report", yearly, () => events.push("third"), { onError: ignore });
+    inDevelopment(() => {
+      client.schedule("report", "*/2 * * * * *", () => events.push("second"), { onError: ignore });
+      client.schedule("report", yearly, () => events.push("third"), { onError: ignore });
+    });
     await first.runNow();
     release.resolve();
     await rig.until(() => events.includes("third"));
@@ -108,13 +111,51 @@ onSimulatedAndEtcd("a name that is declared again", { timeout: 60_000 }, (test, 
 
   if (kind === "etcd") return;
 
+  const declarations: Record<string, (client: Client, work: () => void) => { stop(): Promise<void> }> = {
+    singleton: (client, work) => client.singleton("one", work),
+    schedule: (client, work) => client.schedule("one", "* * * * * *", work),
+    handler: (client, work) => client.schedules.handle("one", work),
+    shards: (client, work) => client.shards("one", work, { keys: ["key"] }),
+  };
+  for (const [primitive, declare] of Object.entries(declarations))
+    test(`${primitive}: outside development, a name is rejected until its first use is stopped`, async (rig) => {
+      const client = await connect(rig);
+      await client.schedules.set("stored", "* * * * * *", { handler: "one" });
+      const ran = new Set<string>();
+      const first = declare(client, () => void ran.add("first"));
+      for (const mode of [undefined, "", "production", "test"])
+        assert.throws(() => withNodeEnv(mode, () => declare(client, () => void ran.add("rejected"))), {
+          code: "already-exists",
+          message: /"one" is already declared on this client.*NODE_ENV/s,
+        });
+      await rig.until(() => ran.has("first"));
+      void first.stop();
+      const second = declare(client, () => void ran.add("second"));
+      await rig.until(() => ran.has("second"));
+      assert.throws(() => declare(client, ignore), { code: "already-exists" });
+      await second.stop();
+      declare(client, () => void ran.add("third"));
+      await rig.until(() => ran.has("third"));
+      assert.deepEqual([...ran], ["first", "second", "third"]);
+      await client.close();
+      assert.throws(() => declare(client, ignore), { code: "closed" });
+    });
+
+  test("shards: a use without open, before or after the holder, is no second declaration", async (rig) => {
+    const client = await connect(rig);
+    client.shards("one");
+    const opened = new Promise((resolve) => client.shards("one", resolve, { keys: ["key"] }));
+    client.shards("one");
+    await opened;
+  });
+
   for (const limits of [{}, { stopTimeoutMs: 100, ttlSeconds: 2 }])
     test(`singleton: a task that ignores its signal delays the next, which reports that, with ${JSON.stringify(limits)}`, async (rig) => {
       const client = await connect(rig);
       const release = Promise.withResolvers<void>();
       const first = client.singleton("one", () => release.promise, { ...limits, onError: ignore });
       await rig.until(() => first.isActive);
-      await client.singleton("one", ignore).stop();
+      await inDevelopment(() => client.singleton("one", ignore)).stop();
       const errors: ClientError[] = [];
       const last = client.singleton("one", ignore, { onError: (error) => errors.push(error as ClientError) });
       await pause(rig.clock, 30_000);
@@ -136,7 +177,7 @@ onSimulatedAndEtcd("a name that is declared again", { timeout: 60_000 }, (test, 
     for (const id of await client.leaseIds()) await client.revokeLease(id);
     await aborted(signal);
     let runs = 0;
-    client.schedule("report", "* * * * * *", () => runs++, { onError: ignore });
+    inDevelopment(() => client.schedule("report", "* * * * * *", () => runs++, { onError: ignore }));
     await pause(rig.clock, 30_000);
     assert.equal(runs, 0);
     release.resolve();

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Client, ClientError, type ClientOptions, op, type StoredJobContext } from "@quorate/client";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { inDevelopment } from "@quorate/testkit/fixtures/node-env";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const yearly = "0 2 1 1 *";
@@ -316,7 +317,7 @@ onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
     await setLater("beyond");
   });
 
-  test("a name that is declared twice is reported, and the later job gets the runs", async (rig) => {
+  test("in development, a name that is declared twice is reported, and the later job gets the runs", async (rig) => {
     const { admin } = await setUp(rig);
     const warnings = duplicateWarnings(rig, '"reloaded');
     const ran: string[] = [];
@@ -324,7 +325,7 @@ onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
     const declare = (version: string) =>
       names.map((name) => admin.schedule(name, yearly, () => ran.push(version)));
     declare("old");
-    const later = declare("new");
+    const later = inDevelopment(() => declare("new"));
     for (const schedule of later) await schedule.runNow();
     for (const name of names) await succeeded(rig, admin, name);
     assert.deepEqual([ran, warnings.length], [names.map(() => "new"), names.length]);
@@ -344,11 +345,11 @@ onSimulatedAndEtcd("client.schedules", { timeout: 180_000 }, (test) => {
     assert.deepEqual(warnings, []);
   });
 
-  test("a handler that is declared twice is reported, and replaces the earlier one", async (rig) => {
+  test("in development, a handler that is declared twice is reported, and replaces the earlier one", async (rig) => {
     const { admin } = await setUp(rig);
     const warnings = duplicateWarnings(rig, '"twice"');
     for (const version of ["old", "new"])
-      admin.schedules.handle("twice", () => version, { keepResult: true });
+      inDevelopment(() => admin.schedules.handle("twice", () => version, { keepResult: true }));
     await admin.schedules.set("date", new Date(rig.clock.wallNow()), { handler: "twice" });
     await succeeded(rig, admin, "date");
     assert.deepEqual(

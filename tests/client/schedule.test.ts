@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { type Client, type ClientOptions, type JobContext, op, type Schedule } from "@quorate/client";
 import { aborted } from "@quorate/foundation";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
+import { inDevelopment } from "@quorate/testkit/fixtures/node-env";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const dayMs = 86_400_000;
@@ -162,7 +163,7 @@ onSimulatedAndEtcd("schedules", { concurrency: 2, timeout: 180_000 }, (test) => 
   test("a client that has a schedule twice runs each slot once", async (rig) => {
     const { time, observer, untilListed, statuses } = await setUp(rig);
     let runs = 0;
-    const schedules = [0, 1].map(() => observer.schedule("twice", daily, () => runs++));
+    const schedules = [0, 1].map(() => inDevelopment(() => observer.schedule("twice", daily, () => runs++)));
     await untilListed("twice", 1);
     time.wallMs = firstSlotMs;
     await rig.until(async () => (await statuses("twice")).length > 0);

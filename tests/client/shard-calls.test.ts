@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Client, type ClientError, type ShardHold, type Shards } from "@quorate/client";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
+import { inDevelopment } from "@quorate/testkit/fixtures/node-env";
 import { shardOf } from "../../packages/coordination/src/shards/shard-layout.ts";
 import { keysUpTo, setUpRooms } from "./shard-processes.ts";
 
@@ -252,7 +253,7 @@ simulatedTest(
     }
     const first = client.shards("probes", () => new Probe(1));
     assert.deepEqual(await request.run("ada", () => first.call("x", "look")), [1, undefined]);
-    const second = client.shards("probes", () => new Probe(2));
+    const second = inDevelopment(() => client.shards("probes", () => new Probe(2)));
     await rig.until(async () => (await first.call("x", "look"))[0] === 2);
     assert.equal(await second.call("x", "leave"), "left");
     const typed = () =>

@@ -11,6 +11,8 @@ import { context, findTarball, linkPeers, unpack } from "./projects.ts";
 
 const exec = promisify(execFile);
 const { env } = context;
+/** Each tool sets the variable itself, unless it is set already. */
+const withoutMode = { ...env, NODE_ENV: undefined };
 const page = readFileSync(join(import.meta.dirname, "../../docs/installation.md"), "utf8");
 const fixture = (name: string): string => readFileSync(join(import.meta.dirname, "hosts", name), "utf8");
 
@@ -40,7 +42,7 @@ test("Vite's SSR: after each edit, only the new task, job and commands run", asy
   const cwd = context.project("vite", { "jobs.js": code, "server.js": fixture("vite-server.mjs") });
   await unpack(cwd);
   linkPeers(cwd, ["vite"]);
-  await using server = new Subprocess([process.execPath, "server.js"], { cwd, env });
+  await using server = new Subprocess([process.execPath, "server.js"], { cwd, env: withoutMode });
   const call = (name: string): Promise<string> => {
     server.write(name);
     return server.line(new RegExp(`^${name}: `));
@@ -71,6 +73,19 @@ test("Vite's SSR: after each edit, only the new task, job and commands run", asy
   assert.deepEqual(printed(/^consumer .*/gm), ["consumer started", "consumer 2", "consumer 3"]);
 });
 
+test("Vite's production build: a module that runs twice fails, and its first job goes on", async () => {
+  const cwd = context.project("vite-build", {
+    "jobs.js": recipe("jobs.js"),
+    "server.js": fixture("vite-build.mjs"),
+  });
+  await unpack(cwd);
+  linkPeers(cwd, ["vite"]);
+  await using server = new Subprocess([process.execPath, "server.js"], { cwd, env: withoutMode });
+  await server.line('rejected: singleton "consumer" is already declared');
+  await until(() => /rejected:.*report sent/s.test(server.output));
+  assert.deepEqual(server.output.match(/^consumer .*/gm), ["consumer started"]);
+});
+
 describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
   const next = "node_modules/next/dist/bin/next";
   // The added setting turns off the check for updates.
@@ -84,6 +99,7 @@ describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
     const options = "join({ ...JSON.parse(process.env.JOIN_OPTIONS),";
     save(cwd, "start-cluster.js", edit(recipe("start-cluster.js"), "join({", options));
     save(cwd, "app/api/route.js", fixture("next-route.mjs"));
+    save(cwd, "app/again/route.js", fixture("next-second-schedule.mjs"));
   });
 
   /** Returns the standalone output, in a folder where the project's `node_modules` is out of reach. */
@@ -105,7 +121,7 @@ describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
     const variables = { HOSTNAME: "127.0.0.1", PORT, NEXT_MANUAL_SIG_HANDLE: "true" };
     const server = new Subprocess([process.execPath, ...args], {
       cwd: folder,
-      env: { ...env, ...variables, JOIN_OPTIONS: JSON.stringify(options) },
+      env: { ...withoutMode, ...variables, JOIN_OPTIONS: JSON.stringify(options) },
     });
     const request = async (path: string, method = "GET"): Promise<unknown> =>
       (await fetch(`http://127.0.0.1:${PORT}${path}`, { method })).json();
@@ -117,6 +133,10 @@ describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
     await server.line("report sent");
     assert.equal(await server.request("/visits"), 1);
     assert.deepEqual(await server.request("/api"), { statuses: [200, 200], schedules: ["report"] });
+    assert.equal(await server.request("/again"), "already-exists");
+    const reports = (): number => server.output.split("report sent").length;
+    const earlier = reports();
+    await until(() => reports() > earlier);
     const late = server.request("/api", "POST");
     await server.line("task started");
     const exit = server.stop("SIGTERM");
@@ -162,7 +182,7 @@ describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
     await server.line('serverExternalPackages: ["quorate"]');
   });
 
-  test("next dev joins at its start, and an edited route has the same cluster", async () => {
+  test("next dev joins at its start, an edited route has the same cluster, and a schedule can be replaced", async () => {
     save(cwd, "next.config.mjs", config);
     await using server = await start(cwd, [next, "dev", "--hostname=127.0.0.1"]);
     try {
@@ -171,6 +191,8 @@ describe("Next.js", { skip: context.isShort, timeout: 1_800_000 }, () => {
       save(cwd, "app/visits/route.js", edit(recipe("app/visits/route.js"), "add()", "get().then(String)"));
       await until(async () => typeof (await server.request("/visits")) === "string");
       assert.ok(Number(await server.request("/visits")) >= 1);
+      assert.equal(await server.request("/again"), "replaced");
+      await server.line("second report");
     } finally {
       // Unlike SIGKILL, this also stops the child process.
       await server.stop("SIGTERM");

@@ -367,9 +367,9 @@ export class Client implements AsyncDisposable {
   /**
    * Runs a task on one replica at a time, until you stop the singleton or close the client. The task is a function that receives a
    * `Hold`. If the task returns, its replica stays the holder. If the task throws, the next replica takes over. The call returns at
-   * once, and the replica keeps trying while there is no quorum. A second call with the same name stops the earlier task, with a process
-   * warning, and the new task starts only when that one has ended.
-   * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
+   * once, and the replica keeps trying while there is no quorum.
+   * @throws {ClientError} `already-exists` if this client has a singleton of that name that is not stopped; if `NODE_ENV` is `development`,
+   * the call replaces that one instead. Also `busy` if the client's memory budget is full, `invalid` or `closed`.
    */
   singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
     return new Singleton(this.coordinator, name, task, options);
@@ -378,9 +378,9 @@ export class Client implements AsyncDisposable {
   /**
    * Spreads keys over the processes that declare this name, so that each key has one holder, which any process can call. `open` gets a key's
    * hold, and returns that key's methods. An object opens at its first call, or with the option `keys` as soon as its key is assigned. It loses
-   * its memory at every move. The call returns at once. A second call with the same name and an `open` stops the earlier holder, with a
-   * process warning. Without `open`, this process only calls.
-   * @throws {ClientError} `invalid` or `closed`.
+   * its memory at every move. The call returns at once. Without `open`, this process only calls.
+   * @throws {ClientError} `already-exists` for a second `open` of a name on this client, unless the first is stopped; if `NODE_ENV` is
+   * `development`, the call replaces that one instead. Also `invalid` or `closed`.
    */
   shards<Methods extends ShardMethods | void = UntypedMethods>(
     name: string,
@@ -396,8 +396,8 @@ export class Client implements AsyncDisposable {
    * Runs a job on one replica at each slot. The slots come from a cron expression, an interval such as `{ everyMs: 90_000 }`, or a
    * single `Date`; `"@manual"` has none. The job is a function that receives a `JobContext`. The call returns at once, and the replica
    * keeps trying while there is no quorum. To steer a schedule without running it, or to create one at run time, use {@link schedules}.
-   * A second call with the same name stops the earlier schedule on this replica, with a process warning.
-   * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
+   * @throws {ClientError} `already-exists` if this client has a schedule of that name that is not stopped or removed; if `NODE_ENV` is
+   * `development`, the call replaces that one instead. Also `busy` if the client's memory budget is full, `invalid` or `closed`.
    */
   schedule(name: string, when: ScheduleTime, job: Job, options: ScheduleOptions = {}): Schedule {
     const schedule = new Schedule(this.coordinator, name, when, job, options);

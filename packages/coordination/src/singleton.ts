@@ -21,6 +21,7 @@ import { emitWarning } from "@quorate/etcd-client/warning";
 import { aborted, backoffMs, pause } from "@quorate/foundation";
 import { beginTrace } from "@quorate/foundation/operation-trace";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
+import { rejectDuplicate } from "./duplicate-name.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
 import { readReplica } from "./key-layout.ts";
@@ -117,7 +118,11 @@ export class Singleton implements AsyncDisposable {
     const { shutdown, budget } = coordinator;
     const bytes = taskBytes + placeBytes + bytesPerCharacter * this.key.length;
     const remove = shutdown.add("singletons", { subject: this.subject, stop: () => this.end() });
+    const latest = coordinator.share("singletons", () => new Map<string, Singleton>());
+    const earlier = latest.get(name);
+    const isReplacing = earlier?.stopping.signal.aborted === false;
     try {
+      if (isReplacing) rejectDuplicate(this.subject);
       budget.take(bytes, this.subject);
     } catch (error) {
       remove();
@@ -127,9 +132,6 @@ export class Singleton implements AsyncDisposable {
       remove();
       budget.add(-bytes);
     };
-    const latest = coordinator.share("singletons", () => new Map<string, Singleton>());
-    const earlier = latest.get(name);
-    const isReplacing = earlier?.stopping.signal.aborted === false;
     this.replacedTasks = isReplacing ? earlier.ended : (earlier?.replacedTasks ?? null);
     latest.set(name, this);
     this.ended = this.run()

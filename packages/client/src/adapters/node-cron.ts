@@ -7,6 +7,7 @@
 
 import { randomUUID } from "node:crypto";
 import { explain } from "@quorate/coordination/coordination-errors";
+import { rejectDuplicate } from "@quorate/coordination/duplicate-name";
 import { ScheduleClock } from "@quorate/coordination/schedule-clock";
 import { maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { checkInteger, checkText } from "@quorate/etcd-client/arguments";
@@ -25,7 +26,8 @@ export type RunCoordinatorOptions = {
 export type RunCoordinator = {
   /**
    * Claims a slot, and resolves to whether this replica runs it. `key` is the task's name, a colon and the slot's ISO time.
-   * @throws {ClientError} `no-quorum` or `busy`; `failed-precondition` if clocks disagree or the task's key is damaged; `invalid`, `closed`
+   * @throws {ClientError} `no-quorum` or `busy`; `failed-precondition` if clocks disagree or the task's key is damaged; `already-exists`
+   * if two tasks of one name claim a slot at once, unless `NODE_ENV` is `development`; `invalid`, `closed`
    */
   shouldRun(key: string): Promise<boolean>;
 };
@@ -48,7 +50,15 @@ export function createRunCoordinator(client: Client, options: RunCoordinatorOpti
   const timeout = timeoutMs === undefined ? {} : { timeoutMs: checkInteger("timeoutMs", timeoutMs, 1) };
   const readStatus = () => client.rpc(maintenanceService.methods.status, StatusRequest.create(), timeout);
   const clock = new ScheduleClock({ clock: systemClock, readStatus });
-  return { shouldRun: (key) => claim(client, clock, key, timeout) };
+  const claiming = new Set<string>();
+  return {
+    async shouldRun(key) {
+      // node-cron does not show its tasks, so a shared name appears only here. The second task would be skipped like another replica's.
+      if (claiming.has(key)) rejectDuplicate(`node-cron task "${parseRunKey(key).name}"`);
+      claiming.add(key);
+      return claim(client, clock, key, timeout).finally(() => claiming.delete(key));
+    },
+  };
 }
 
 async function claim(

@@ -26,6 +26,19 @@ test("three replicas run each slot once, and the others report not-elected", asy
   for (const slot of complete()) assert.deepEqual(slot.toSorted(), ["not-elected", "not-elected", "ran"]);
 });
 
+test("a second task with the same name and time fails, instead of losing to the first in silence", async (context) => {
+  const runCoordinator = createRunCoordinator(await (await startTestServer(context)).connect());
+  const errors: unknown[] = [];
+  const noting = { ...logger, error: (...parts: unknown[]) => void errors.push(...parts) };
+  let runs = 0;
+  for (let at = 0; at < 2; at++) {
+    const options = { name: "cleanup", distributed: true, runCoordinator, logger: noting };
+    const task = schedule("* * * * * *", () => runs++, options);
+    context.after(() => task.destroy());
+  }
+  await until(() => runs > 0 && /"cleanup" is already declared/.test(errors.join()));
+});
+
 test("a late replica cannot repeat a slot, and a task keeps one key", async (context) => {
   const server = await startTestServer(context);
   const first = await server.connect();

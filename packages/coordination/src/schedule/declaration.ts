@@ -7,6 +7,7 @@ import { ClientError } from "@quorate/etcd-client/error";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import type { Coordinator } from "../coordinator.ts";
+import { rejectDuplicate } from "../duplicate-name.ts";
 import { FinishedNames, type NameHistory, pastDateError } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";
@@ -46,8 +47,8 @@ const declarationBytes = 20_000;
  * Ties one declared timing and job to a schedule, until it is stopped, replaced or removed.
  *
  * A removal stops the declarations that were made before it, and a later one creates the schedule again. The order is that of the
- * store's revisions, which is why a declaration starts with a linearizable read. A later declaration of the name on the same
- * client stops the earlier one, as a module that is loaded again expects.
+ * store's revisions, which is why a declaration starts with a linearizable read. In development, a later declaration of the name on
+ * the same client stops the earlier one, as a module that is loaded again expects.
  */
 export class Declaration implements ScheduleSource {
   readonly runner: ScheduleRunner;
@@ -73,7 +74,7 @@ export class Declaration implements ScheduleSource {
   /** The rules whose timing was last checked for a second reading. */
   private checked: ScheduleRules | null = null;
 
-  /** Starts the runner. Throws ClientError `closed`, `busy`. */
+  /** Starts the runner. Throws ClientError `already-exists`, `closed`, `busy`. */
   constructor(deps: DeclarationDeps) {
     const { coordinator, name, prefix, settings, job, owner } = deps;
     const hub = ScheduleHub.of(coordinator, "schedule");
@@ -96,6 +97,7 @@ export class Declaration implements ScheduleSource {
     });
     const remove = coordinator.shutdown.add("jobs", { subject, stop: () => this.stop() });
     try {
+      if (Declaration.running(coordinator, name).length > 0) rejectDuplicate(subject);
       coordinator.budget.take(declarationBytes, subject);
     } catch (error) {
       remove();

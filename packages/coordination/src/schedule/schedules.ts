@@ -9,6 +9,7 @@ import { iterate } from "@quorate/etcd-client/kv";
 import { compare } from "@quorate/etcd-client/txn";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import type { Coordinator } from "../coordinator.ts";
+import { rejectDuplicate } from "../duplicate-name.ts";
 import { explain } from "../errors.ts";
 import { encodeSmallJson } from "../json-value.ts";
 import { escapeName, unescapeName } from "../key-layout.ts";
@@ -160,8 +161,9 @@ export class Schedules {
 
   /**
    * Runs the stored schedules of a handler on this replica. Every replica makes the same call, and each slot runs on one of them. The
-   * job receives a `StoredJobContext`. The call returns at once, and the replica keeps trying while there is no quorum. A second call
-   * with the same name stops the first handler, with a process warning. Throws ClientError `invalid` or `closed`.
+   * job receives a `StoredJobContext`. The call returns at once, and the replica keeps trying while there is no quorum. Throws ClientError
+   * `invalid` or `closed`, and `already-exists` if this client has a handler of that name that is not stopped. If `NODE_ENV` is
+   * `development`, the call replaces that handler instead.
    */
   handle<Argument = unknown>(
     name: string,
@@ -169,6 +171,7 @@ export class Schedules {
     options: ScheduleHandlerOptions = {},
   ): ScheduleHandler {
     const { coordinator, handlers } = this;
+    if (handlers.has(name)) rejectDuplicate(`the handler "${name}"`);
     const handler = new ScheduleHandler(coordinator, name, job as StoredJob, options, () => {
       if (handlers.get(name) === handler) handlers.delete(name);
     });

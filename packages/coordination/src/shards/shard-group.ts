@@ -62,9 +62,14 @@ export class ShardGroup {
     });
   }
 
+  /** Whether a holder has been declared and not stopped. */
+  get isDeclared(): boolean {
+    return [...this.holders].some(({ isStopping }) => !isStopping);
+  }
+
   /** Stops the earlier holders, as a hot reload needs it. */
   replaceHolders(): void {
-    if ([...this.holders].some(({ isStopping }) => !isStopping))
+    if (this.isDeclared)
       emitWarning(
         `${this.view.subject} is already declared on this client; the later open replaces the earlier one`,
         {

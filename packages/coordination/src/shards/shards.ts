@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "@quorate/etcd-client/arguments";
 import { ClientError, closedError } from "@quorate/etcd-client/error";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
+import { rejectDuplicate } from "../duplicate-name.ts";
 import { messageOf, stoppedError } from "../errors.ts";
 import { checkStopTimeout } from "../shutdown.ts";
 import { readStream, UnreadItems } from "./calls/read-stream.ts";
@@ -157,6 +158,8 @@ export class Shards<Methods> implements AsyncDisposable {
       checkInteger("settleMs", options.settleMs ?? 30_000, 0),
     ];
     if (open !== undefined && coordinator.shutdown.isClosing) throw closedError();
+    if (open !== undefined && ShardGroup.allOf(coordinator).get(name)?.isDeclared === true)
+      rejectDuplicate(`shards "${name}"`);
     const group = ShardGroup.enter(coordinator, name);
     const { view, board, caller, counts, holders } = group;
     this.name = name;
