@@ -234,9 +234,7 @@ describe("a service call", () => {
     // An instance has done its work, and passes on the error of another service.
     for (const text of ["too many requests", "No connection established"]) {
       const headers = { "content-type": "application/grpc", "grpc-status": 14, "grpc-message": text };
-      const server = createHttp2Server().on("stream", (stream) =>
-        stream.resume().respond(headers, { endStream: true }),
-      );
+      const server = createHttp2Server(({ stream }) => stream.respond(headers, { endStream: true }));
       await once(server.listen(0, "127.0.0.1"), "listening");
       context.after(() => void server.close());
       assert.equal(await attemptsAt((server.address() as AddressInfo).port), 1, text);
