@@ -16,7 +16,8 @@ VOLUME /var/lib/quorate
 EXPOSE 2379 2380
 
 # A new cluster needs this file, and a peer secret (QUORATE_PEER_SECRET_FILE), or else QUORATE_INSECURE=true. One that exists needs
-# neither. The variable applies to every command line; CMD repeats it for those who copy the command.
+# neither, but without authentication it needs QUORATE_ANONYMOUS_CLIENTS=true.
+# The variable applies to every command line; CMD repeats it for those who copy the command.
 ENV QUORATE_ROOT_PASSWORD_FILE=/run/secrets/root-password
 
 # That it lives; whether it has a quorum is not its container's affair.

@@ -5,6 +5,7 @@ import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
+import { run } from "@quorate/testkit/fixtures/processes";
 
 const limit = { timeout: 120_000 };
 const yearly = "0 2 1 1 *";
@@ -123,7 +124,7 @@ async function anonymousPut({ urls }: JoinedCluster): Promise<number> {
 }
 
 test("join(): a store that starts empty opens no client port without a root password", limit, async () => {
-  const refusal = { code: "bad-configuration", message: /server\.rootPassword.*insecure: true/ };
+  const refusal = { code: "bad-configuration", message: /server\.rootPassword.*anonymousClients: true/ };
   await assert.rejects(join({ ...quiet, clientHost: "0.0.0.0" }), refusal);
   await assert.rejects(join({ ...quiet, server: { listenClientUrls: ["http://[::]:0"] } }), refusal);
   await assert.rejects(join({ ...quiet, credentials: root }), refusal);
@@ -150,5 +151,36 @@ test(
     await using again = await join(exposed);
     assert.equal(await anonymousPut(again), 400);
     assert.equal((await again.get("key"))?.text(), "kept");
+  },
+);
+
+test(
+  "join(): a root password on existing data closes the client port until root enables authentication",
+  limit,
+  async (context) => {
+    const dataDir = scratch(context);
+    {
+      await using first = await join({ ...quiet, dataDir });
+      await first.put("key", "kept");
+    }
+    const secured = { ...quiet, dataDir, credentials: root, server: { rootPassword: root.password } };
+    {
+      await using open = await join({ ...secured, anonymousClients: true });
+      assert.equal(open.status().state, "healthy");
+      assert.equal((await fetch(`${open.urls[0]}/readyz`)).status, 200);
+    }
+    await using cluster = await join(secured);
+    assert.equal(await anonymousPut(cluster), 403);
+    assert.equal((await cluster.get("key"))?.text(), "kept");
+    assert.equal(await cluster.mutex("ledger").run(() => "ran"), "ran");
+    assert.equal(cluster.status().state, "degraded");
+    assert.match(cluster.status().message, /quorate auth enable --user root.*anonymousClients: true/);
+
+    const replica = `--endpoints=replica://${dataDir}`;
+    assert.deepEqual((await run(context, ["get", "key", replica])).stdout, ["key", "kept"]);
+    assert.equal((await run(context, ["auth", "enable", `--user=root:${root.password}`, replica])).code, 0);
+    await until(() => cluster.status().state === "healthy");
+    assert.equal(await anonymousPut(cluster), 400);
+    assert.equal((await cluster.get("key"))?.text(), "kept");
   },
 );

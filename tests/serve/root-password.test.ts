@@ -3,6 +3,7 @@
  */
 
 import assert from "node:assert/strict";
+import { Resolver } from "node:dns/promises";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -92,9 +93,9 @@ test("a restart undoes neither a changed password nor disabled authentication", 
   const { endpoints, start, served, login } = await machinesFor(context, 1, "static");
   let member = start(0, login);
   await member.line(ready);
-  const restart = async (): Promise<void> => {
+  const restart = async (flags: readonly string[] = []): Promise<void> => {
     await member.stop("SIGKILL");
-    member = start(0, login);
+    member = start(0, [...login, ...flags]);
     await member.line(ready);
   };
   const changed = { username: "root", password: "the second password" };
@@ -105,11 +106,19 @@ test("a restart undoes neither a changed password nor disabled authentication", 
   await restart();
   {
     await using client = await connect({ endpoints, credentials: changed });
+    await assert.rejects(client.auth.disable(), {
+      code: "failed-precondition",
+      message: /--anonymous-clients/,
+    });
+  }
+  await restart(["--anonymous-clients"]);
+  {
+    await using client = await connect({ endpoints, credentials: changed });
     await client.auth.disable();
   }
   await using anonymous = await connect({ endpoints });
   await anonymous.auth.deleteUser("root");
-  await restart();
+  await restart(["--anonymous-clients"]);
   assert.deepEqual(await anonymous.auth.users(), []);
   assert.equal((await served(0)).length, 4);
 });
@@ -130,18 +139,66 @@ test("quorate init names a missing password, and with --insecure founds an open 
   assert.equal((await served(0)).length, 4);
 });
 
-test("an open cluster stays open when its members get the flag, and admits a replacement without the password", async (context) => {
+test("an open cluster stays open with --anonymous-clients beside the flag, and admits a replacement without the password", async (context) => {
   const { dir, start, served, login, noFile } = await machinesFor(context, 3, "join");
   const members = [0, 1, 2].map((at) => start(at, []));
   for (const member of members) await member.line(ready);
   for (const [at, flags] of [login, noFile, noFile].entries()) {
     await members[at]?.stop("SIGTERM");
     if (at === 2) rmSync(join(dir, "m2"), { recursive: true });
-    const member = start(at, flags);
+    const member = start(at, [...flags, "--anonymous-clients"]);
     if (flags === login) await member.line(/authentication is off in this cluster.*quorate auth enable/);
     await member.line(ready);
     await until(async () => (await served(at)).some((url) => url.endsWith("/v1/kv/a")));
   }
+});
+
+test("a member that gets a password in an open cluster replicates, but serves nobody until root enables authentication", async (context) => {
+  const { dir, endpoints, start, served, login } = await machinesFor(context, 2, "static");
+  const [first, second] = [start(0, []), start(1, [])];
+  for (const member of [first, second]) await member.line(ready);
+  await until(async () => (await served(0)).some((url) => url.endsWith("/service/register")));
+  await first.stop("SIGTERM");
+  const dns = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const closed = start(0, [...login, `--listen-dns=${dns}`]);
+  const remedy = /reject anonymous callers.*quorate auth enable --user root.*--anonymous-clients/;
+  await closed.line(remedy);
+  // The write needs both members.
+  await using other = await connect({ endpoints: endpoints.slice(1) });
+  await other.put("kept", "1");
+
+  assert.deepEqual(await served(0), []);
+  const statusOf = async (path: string): Promise<number> => (await fetch(`${endpoints[0]}${path}`)).status;
+  const paths = ["/livez", "/metrics", "/readyz", "/health", "/nodes", "/dashboard/cluster"];
+  assert.deepEqual(await Promise.all(paths.map(statusOf)), [200, 200, 503, 503, 403, 403]);
+  assert.match(await (await fetch(`${endpoints[0]}/readyz`)).text(), remedy);
+  const resolver = new Resolver();
+  resolver.setServers([dns]);
+  await assert.rejects(resolver.resolve4("web.service.consul"), { code: "ESERVFAIL" });
+  const command = (...args: string[]) => run(context, [...args, `--endpoints=${endpoints[0]}`]);
+  for (const args of [
+    ["endpoint", "health"],
+    ["snapshot", "save", join(dir, "snapshot")],
+    ["auth", "enable"],
+  ]) {
+    const { code, stdout, stderr } = await command(...args);
+    assert.notEqual(code, 0);
+    assert.match([...stdout, ...stderr].join("\n"), remedy);
+  }
+  assert.notEqual((await command("auth", "enable", "--user=root:wrong")).code, 0);
+
+  assert.equal((await command("auth", "enable", `--user=root:${credentials.password}`)).code, 0);
+  await closed.line(ready);
+  assert.equal(await statusOf("/readyz"), 200);
+  await using client = await connect({ endpoints: endpoints.slice(0, 1), credentials });
+  assert.equal((await client.get("kept"))?.text(), "1");
+  assert.deepEqual(await served(0), []);
+});
+
+test("with --anonymous-clients, a member without the password's file founds an open cluster", async (context) => {
+  const { start, served, noFile } = await machinesFor(context, 1, "static");
+  await start(0, [...noFile, "--anonymous-clients"]).line(ready);
+  assert.equal((await served(0)).length, 4);
 });
 
 test("a member of a cluster that was founded with a password restarts without the flag, and still requires it", async (context) => {

@@ -251,7 +251,7 @@ export class Machine {
     this.disk = new MachineDisk(time, random, plan.diskUs);
     const urls = { peerUrl: `http://${ip}:2380`, clientUrl: `http://${ip}:2379`, consulUrl: "" };
     this.flags = founderFlags({ name, directory: `/${ip}`, ...urls }, [{ name, ...urls }]);
-    this.flags.delete("listen-consul-urls");
+    this.flags.set("anonymous-clients", "true").delete("listen-consul-urls");
   }
 
   get dataDir(): string {

@@ -209,6 +209,8 @@ export class ConsulServer {
     const { datacenter = datacenterDefault, node = {}, routes = [] } = this.settings;
     const log = loggerFor(safeLog(this.settings.log));
     const { wallNow, random, fillRandom } = this.seams;
+    const dnsUrls = this.dnsAddresses.map((address) => `dns://${address}`);
+    callers.ports.add([...this.settings.urls, ...dnsUrls], this.settings.tls ?? null);
     const agent = new Agent(storeMember, datacenter, node, this.seams);
     const lines = new LineLimit(() => this.clock.now());
     const callerOf = async (request: ConsulRequest) => (await admit(callers, request, true)).registry;
@@ -217,7 +219,7 @@ export class ConsulServer {
       datacenter,
       knowsLeader: () => agent.knowsLeader,
       lastContactMs: () => agent.lastContactMs,
-      isOpen: () => !storeMember.auth.view.enabled,
+      isOpen: () => !callers.needsLogin && callers.ports.error === null,
       refusalOfPage: ({ headers }: RequestHead) => callers.origins.refusalOfPage(headers),
       refusalOfHost: async (route: Route, { head, path, credentials }: ConsulRequest) => {
         const refusal = callers.origins.refusalOfHost({ headers: head.headers, socket: head });
@@ -277,7 +279,10 @@ export class ConsulServer {
     this.attached = { api, budget: budget ?? (this.front as RpcServer).budget };
     const { directory } = registry;
     const { catalog } = services;
-    this.dns?.open({ catalog, directory, clock: this.clock, wallNow, random });
+    this.dns?.open(
+      { catalog, directory, clock: this.clock, wallNow, random },
+      () => callers.ports.error !== null,
+    );
   }
 
   /**

@@ -6,6 +6,7 @@ import { type Clock, pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import type { Server } from "./server.ts";
 
 const pollEveryMs = 50;
 
@@ -31,4 +32,9 @@ export async function untilCurrent(
     }
     await pause(clock, pollEveryMs, signal);
   }
+}
+
+/** Resolves when the client ports are not closed to anonymous callers, or the signal is aborted. */
+export async function untilPortsOpen(server: Server, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted && server.portsProblem !== null) await pause(systemClock, pollEveryMs, signal);
 }

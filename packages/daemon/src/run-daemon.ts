@@ -18,7 +18,7 @@ import { type AuditLog, openAuditLog } from "./log/audit-log.ts";
 import { EventLog } from "./log/event-log.ts";
 import { type Log, openLog } from "./log/log.ts";
 import { RecentLines } from "./log/recent-lines.ts";
-import { untilCurrent } from "./readiness.ts";
+import { untilCurrent, untilPortsOpen } from "./readiness.ts";
 import type { Server } from "./server.ts";
 import { openServiceManager, type ServiceManager } from "./service-manager.ts";
 import { hasData, prepareDirectories } from "./settings/data-directory.ts";
@@ -242,7 +242,9 @@ class Service {
     events.watchAlarms(() => storeMember.store.alarms);
     const over = new AbortController();
     const leaderKnown = member.isIsolated ? Promise.resolve() : events.leaderKnown;
-    const current = leaderKnown.then(() => untilCurrent(storeMember, over.signal));
+    const current = leaderKnown
+      .then(() => untilCurrent(storeMember, over.signal))
+      .then(() => untilPortsOpen(server, over.signal));
     if ((await Promise.race([ending, current])) === undefined) this.reportReady(server);
     const { kind } = await ending;
     over.abort();

@@ -53,6 +53,11 @@ export class Server {
     return this.deps.budget;
   }
 
+  /** Why the client ports reject anonymous callers, with the remedy. Null if they do not. @internal */
+  get portsProblem(): string | null {
+    return this.callers.ports.error?.message ?? null;
+  }
+
   /** The client URLs, with the ports that were actually bound. */
   get urls(): readonly string[] {
     return this.deps.rpc.urls;

@@ -89,6 +89,7 @@ async function startCluster() {
           name,
           dataDir: "/data",
           listenClientUrls: urls,
+          anonymousClients: true,
           advertiseClientUrls: urls,
           auth: { ...defaults.auth, bcryptCost: 4 },
           encryption: { source: { kind: "file", path: "/data/keys" }, prefixes: ["k"] },

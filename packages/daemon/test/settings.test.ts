@@ -56,6 +56,7 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     watchProgressIntervalMs: 600_000,
     strictReconfigCheck: true,
     insecure: false,
+    anonymousClients: false,
     corruptCheckMs: 3_600_000,
     autoRepair: true,
     initialCorruptCheck: false,

@@ -9,6 +9,7 @@ const joinOptions = {
   "--bootstrap-until": "bootstrap.until",
   "--peer-secret-file": "secret",
   "--insecure": "insecure: true",
+  "--anonymous-clients": "anonymousClients: true",
   "--root-password-file": "server.rootPassword",
   "--archive-secret-file": "archive.secret",
   "--archive-encrypt=false": "archive.encrypt: false",

@@ -17,6 +17,7 @@ export {
   type HttpHandler,
   type HttpRequest,
   type HttpResponse,
+  isTrustedSocket,
   peerOf,
   respondJson,
   respondStatus,

@@ -14,6 +14,7 @@ export type {
 export {
   admitConnection,
   hostOf,
+  isTrustedSocket,
   type Route,
   Router,
   RpcCode,
@@ -32,6 +33,7 @@ export {
   signMethods,
   type TokenSettings,
 } from "./auth/auth-settings.ts";
+export { ClosedPortError, enableCommand } from "./auth/client-ports.ts";
 export { inlinePasswords } from "./auth/inline-passwords.ts";
 export { passwordBytesMax } from "./auth/password-job.ts";
 export { type PasswordThread, WorkerThread } from "./auth/password-thread.ts";

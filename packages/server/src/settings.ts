@@ -64,9 +64,16 @@ export type ServerSettings = HandedSettings &
     readonly peerSecret?: string | readonly string[];
     /**
      * Lets a member with `join` listen beyond loopback without credentials. Beside `peerSecret`, links with and without the secret are
-     * accepted, so that a running cluster can get one. It also lifts the requirements of `rootPassword`. Default false.
+     * accepted, so that a running cluster can get one. It also lifts the requirements of `rootPassword`, and implies `anonymousClients`.
+     * Default false.
      */
     readonly insecure?: boolean;
+    /**
+     * While authentication is off, lets anybody who reaches a client port read and change all data. Without this setting, a member that has
+     * a `rootPassword`, or a client port beyond loopback without client certificates, rejects anonymous callers and is not ready. The peer
+     * port is not affected. Default false.
+     */
+    readonly anonymousClients?: boolean;
     readonly listenPeerUrls: readonly string[];
     readonly advertisePeerUrls: readonly string[];
     readonly listenClientUrls: readonly string[];
@@ -136,8 +143,9 @@ export type ServerSettings = HandedSettings &
     readonly auth: AuthSettings;
     /**
      * The password of the user root in a cluster that this server founds, of 1 to 72 bytes. That cluster has authentication enabled from its
-     * first moment. An existing cluster is not changed. With this setting, a server founds no cluster without `peerSecret` or peer
-     * certificates, and with null it founds none at all, unless `insecure` is set. Default: a new cluster admits everybody, as in etcd.
+     * first moment. An existing cluster is not changed until you run `quorate auth enable --user root`; see `anonymousClients`. With this
+     * setting, a server founds no cluster without `peerSecret` or peer certificates, unless `insecure` is set. With null it also needs
+     * `anonymousClients`. Default: a new cluster has authentication off, as in etcd.
      */
     readonly rootPassword?: string | null;
     readonly slowRequestMs: number;
@@ -156,7 +164,18 @@ export type BaseSettings = Pick<
   ServerSettings,
   "auth" | "electionMaxMs" | "quotaBytes" | "corsOrigins" | "hostWhitelist" | "advertiseClientUrls"
 > &
-  Partial<Pick<ServerSettings, "advertisePeerUrls" | "listenClientUrls" | "listenClientHttpUrls">>;
+  Partial<
+    Pick<
+      ServerSettings,
+      | "advertisePeerUrls"
+      | "listenClientUrls"
+      | "listenClientHttpUrls"
+      | "clientTls"
+      | "rootPassword"
+      | "anonymousClients"
+      | "insecure"
+    >
+  >;
 
 /** The quota in bytes, as it is shown; negative: none. */
 export function effectiveQuotaBytes({ quotaBytes }: Pick<ServerSettings, "quotaBytes">): number {

@@ -65,6 +65,7 @@ export async function answerStoreRequest(
     case "dashboard":
     case "operator":
     case "archive":
+    case "client-ports":
       return deps.askNeighbour(request.kind, peer, request.bytes);
     case "start-record":
       return deps.startRecord();

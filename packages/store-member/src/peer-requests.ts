@@ -22,7 +22,7 @@ const ByteReader: new (bytes: Uint8Array) => Reader = Reader.bind(
  * A service beside the store that exchanges requests with its counterparts in other members; `neighbour` is the
  * registry.
  */
-export type Neighbour = "neighbour" | "dashboard" | "operator" | "archive";
+export type Neighbour = "neighbour" | "dashboard" | "operator" | "archive" | "client-ports";
 
 /** A request. */
 export type StoreRequest =
@@ -61,6 +61,7 @@ const kinds = {
   archive: 10,
   "start-record": 11,
   "settled-revision": 12,
+  "client-ports": 13,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -81,6 +82,7 @@ export function encodeStoreRequest(request: StoreRequest): Uint8Array {
     case "dashboard":
     case "operator":
     case "archive":
+    case "client-ports":
       writer.raw(request.bytes);
       break;
     case "encryption":
@@ -113,6 +115,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   if (kind === kinds.dashboard) return { kind: "dashboard", bytes: reader.rest() };
   if (kind === kinds.operator) return { kind: "operator", bytes: reader.rest() };
   if (kind === kinds.archive) return { kind: "archive", bytes: reader.rest() };
+  if (kind === kinds["client-ports"]) return { kind: "client-ports", bytes: reader.rest() };
   if (kind === kinds["compact-digest"]) return { kind: "compact-digest", revision: reader.varint() };
   if (kind === kinds.encryption)
     return { kind: "encryption", key: { id: reader.exactText(), check: reader.keptBlock() } };

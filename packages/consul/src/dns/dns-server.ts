@@ -67,6 +67,7 @@ export class DnsServer {
   private readonly listeners: Listener[] = [];
   /** The idle timers of open connections, least recently used first. */
   private readonly connections = new Map<Socket, NodeJS.Timeout>();
+  private isClosed = (): boolean => false;
   private resolver: DnsResolver | null = null;
   private endWatch: () => void = () => undefined;
 
@@ -103,8 +104,9 @@ export class DnsServer {
     return this.listeners.map(({ tcp }) => textOf(tcp.address() as AddressInfo));
   }
 
-  /** Starts serving from this registry. */
-  open(source: DnsSource): void {
+  /** Starts serving from this registry. While `isClosed` returns true, queries get SERVFAIL, so that resolvers try another member. */
+  open(source: DnsSource, isClosed = (): boolean => false): void {
+    this.isClosed = isClosed;
     const { domains = answerSettingsDefault.domains, ttls = answerSettingsDefault.ttls } = this.settings;
     this.resolver = new DnsResolver(source, {
       ...answerSettingsDefault,
@@ -151,7 +153,8 @@ export class DnsServer {
 
   private respond(message: Buffer, carrier: "udp" | "tcp"): Buffer | null {
     try {
-      return respond(message, carrier, this.udpLimits, (question) => this.resolver?.answer(question) ?? null);
+      const resolver = this.isClosed() ? null : this.resolver;
+      return respond(message, carrier, this.udpLimits, (question) => resolver?.answer(question) ?? null);
     } catch (error) {
       this.report("DNS: a query failed", error);
     }

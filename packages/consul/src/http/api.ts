@@ -6,7 +6,7 @@
 import { callEnded } from "@quorate/budget";
 import { OverloadError } from "@quorate/foundation";
 import { MemberError } from "@quorate/member";
-import { RpcCode, RpcError, toRpcError } from "@quorate/server";
+import { ClosedPortError, RpcCode, RpcError, toRpcError } from "@quorate/server";
 import { StoreError } from "@quorate/store";
 import { type BlockingDeps, BlockingQueries } from "./blocking.ts";
 import { ConsulRequest, type RequestHead, splitUrl } from "./request.ts";
@@ -173,7 +173,9 @@ function ofMember({ code, definite, message }: MemberError): ConsulError {
 }
 
 /** Translates an etcd error into a Consul error. */
-function ofStore({ code, message }: RpcError): ConsulError {
+function ofStore(error: RpcError): ConsulError {
+  const { code, message } = error;
+  if (error instanceof ClosedPortError) return new ConsulError(403, `Permission denied: ${message}`);
   const text = message.replace(/^etcdserver: /, "");
   if (text === "revision of auth store is old")
     return new ConsulError(

@@ -10,7 +10,7 @@ import {
   workUnitBytes,
 } from "@quorate/budget";
 import type { MemberClock } from "@quorate/member";
-import type { HttpRequest, HttpResponse } from "@quorate/server";
+import { type HttpRequest, type HttpResponse, isTrustedSocket } from "@quorate/server";
 import type { Api } from "./api.ts";
 import { encodeAnswer } from "./compression.ts";
 import { canAllocate } from "./registry-response.ts";
@@ -126,6 +126,7 @@ function headOf(request: HttpRequest, response: HttpResponse): RequestHead {
     url,
     headers,
     peer: remoteAddress.includes(":") ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`,
+    isTrusted: isTrustedSocket(socket),
     connection: socket,
     localAddress: socket.localAddress,
     onClose: (callback) => {

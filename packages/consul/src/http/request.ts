@@ -18,6 +18,8 @@ export type RequestHead = {
   readonly headers: Readonly<NodeJS.Dict<string | string[]>>;
   /** `address:port` of the client. */
   readonly peer: string;
+  /** Whether the client has a verified certificate. @internal */
+  readonly isTrusted?: boolean;
   /** The same for all requests of one connection. */
   readonly connection: object;
   /** The address at which the request arrived. A Unix socket has none. @internal */

@@ -40,7 +40,14 @@ export function admit<Known extends Caller>(
 ): Promise<Known> {
   const what = `${head.method} ${path}`;
   const caller = admitted.getOrInsertComputed(head, () =>
-    callers.admit({ what, credentials, peer: head.peer, isForRegistry, account: head.account }),
+    callers.admit({
+      what,
+      credentials,
+      peer: head.peer,
+      isTrusted: head.isTrusted === true,
+      isForRegistry,
+      account: head.account,
+    }),
   );
   return caller as Promise<Known>;
 }

@@ -17,6 +17,7 @@ import { ScheduleRecordMetrics } from "../metrics/schedule-record-metrics.ts";
 import { ShardMetrics } from "../metrics/shard-metrics.ts";
 import { ShardRecordMetrics } from "../metrics/shard-record-metrics.ts";
 import { Server } from "../server.ts";
+import { warnWhileAuthenticationIsOff } from "./access-warning.ts";
 import { makeBudget } from "./member-budget.ts";
 import type { ServerSeams } from "./server-seams.ts";
 import { assembleStoreServer, rpcSeams } from "./store-server.ts";
@@ -89,6 +90,7 @@ async function assemble(
   try {
     const server = new Server({ ...storeServer, registry: registry.api, schedules, locks, shards, consul });
     await consul?.open(server);
+    warnWhileAuthenticationIsOff(server, settings, loggerFor(options.log), clock);
     options.init?.noteServing();
     return server;
   } catch (error) {

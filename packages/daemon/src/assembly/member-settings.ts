@@ -168,24 +168,28 @@ function foundingOf({
   peerSecret,
   peerTls,
   insecure,
+  anonymousClients,
   clusterToken,
 }: ServerSettings): Pick<FormingSettings, "foundsLocked" | "foundingRefusal"> {
   if (rootPassword === undefined) return {};
   if (rootPassword === "" || Buffer.byteLength(rootPassword ?? "") > passwordBytesMax)
     throw new Error(`rootPassword must have 1 to ${passwordBytesMax} bytes`);
   if (insecure === true) return { foundsLocked: rootPassword !== null };
+  const foundsLocked = rootPassword !== null || anonymousClients !== true;
   const hasPeerCredentials =
     peerSecret !== undefined ||
     (peerTls === null ? clusterToken === standaloneToken : peerTls.caFile !== null);
   const missing = [
-    ...(rootPassword === null ? [`a root password (${settingName("--root-password-file")})`] : []),
+    ...(rootPassword === null && anonymousClients !== true
+      ? [`a root password (${settingName("--root-password-file")})`]
+      : []),
     ...(hasPeerCredentials
       ? []
       : [`a peer secret (${settingName("--peer-secret-file")}) or peer certificates`]),
   ];
-  if (missing.length === 0) return { foundsLocked: true };
+  if (missing.length === 0) return { foundsLocked };
   return {
-    foundsLocked: true,
+    foundsLocked,
     foundingRefusal: `this member has no data, and founds no cluster without ${missing.join(", nor without ")}. If this is the first start, create each with "openssl rand -hex 32" and restart the member, or pass ${settingName("--insecure")} to admit anybody who reaches its ports; if not, check the volumes`,
   };
 }

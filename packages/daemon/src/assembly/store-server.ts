@@ -175,6 +175,7 @@ export async function assembleStoreServer(
     const { rootPassword } = settings;
     if (rootPassword !== undefined)
       await untilRootExists({ storeMember, login: core.login, clock, log }, rootPassword, options.signal);
+    health.ports = core.access.ports;
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     core.login.prepare();

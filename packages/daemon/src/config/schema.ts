@@ -177,7 +177,7 @@ export const schema = [
         kind: "switch",
         default: "false",
         option: "insecure",
-        help: "let a member found a cluster without the credentials that --root-password-file requires, and use --join without peer credentials; with --peer-secret-file, accept peer links with and without the secret",
+        help: "let a member found a cluster without the credentials that --root-password-file requires, and use --join without peer credentials; with --peer-secret-file, accept peer links with and without the secret. Implies --anonymous-clients",
       },
       {
         name: "leader-priority",
@@ -869,7 +869,15 @@ export const schema = [
       kind: "path",
       support: "quorate",
       feeds: "rootPassword",
-      help: "file with the password of the user root for a new cluster, which then requires a login from the start; if the file or the peers' credentials are missing, this member founds no cluster. An existing cluster is not changed",
+      help: "file with the password of the user root for a new cluster, which then requires a login from the start; if the file or the peers' credentials are missing, this member founds no cluster. An existing cluster is not changed until you run quorate auth enable --user root",
+    },
+    {
+      name: "anonymous-clients",
+      kind: "switch",
+      support: "quorate",
+      default: "false",
+      option: "anonymousClients",
+      help: "while authentication is off, admit anybody who reaches a client port; without this flag, a member that has a root password, or a client port beyond loopback without client certificates, rejects anonymous callers and is not ready",
     },
     {
       name: "auth-token",

@@ -32,7 +32,8 @@ Examples:
   $ quorate serve
       one member, for clients on http://localhost:2379, data in default.etcd
   $ quorate serve --join quorate.internal --expect 3 \\
-      --peer-secret-file secret --listen-client-urls http://0.0.0.0:2379
+      --peer-secret-file secret --root-password-file password \\
+      --listen-client-urls http://0.0.0.0:2379
       a member of a cluster that manages itself; the same on every machine
   $ quorate serve --name a --data-dir /var/lib/quorate \\
       --listen-peer-urls http://10.0.0.1:2380 \\

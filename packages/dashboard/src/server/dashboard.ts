@@ -9,6 +9,7 @@ import {
   closeAfter,
   type HttpRequest,
   type HttpResponse,
+  isTrustedSocket,
   peerOf,
   RpcCode,
   RpcError,
@@ -200,11 +201,12 @@ export class Dashboard implements PlugIn {
   }
 
   /**
-   * Admits any user, or any caller while authentication is disabled.
+   * Admits any user, or any caller while authentication is disabled and the client ports are open.
    * @throws RpcError
    */
   private async admit({ core, callers }: Attached, request: HttpRequest): Promise<Admitted> {
-    const { view } = core.access;
+    const { view, ports } = core.access;
+    if (ports.error !== null && !isTrustedSocket(request.socket)) throw ports.error;
     if (!view.enabled) return { viewer: { user: null, mayAdminister: true }, mayRead: () => true };
     const credentials = credentialsOf(request.headers["authorization"]);
     // The page polls before login, which should not fill the audit log.
@@ -251,7 +253,12 @@ export class Dashboard implements PlugIn {
       throw new RpcError(RpcCode.invalidArgument, "this needs content-type: application/json");
     const { core, callers } = this.needMember();
     const credentials = credentialsOf(request.headers["authorization"]);
-    const scope = { what: `download a snapshot`, credentials, peer: peerOf(request.socket) };
+    const scope = {
+      what: `download a snapshot`,
+      credentials,
+      peer: peerOf(request.socket),
+      isTrusted: isTrustedSocket(request.socket),
+    };
     await callers.administer(scope, true, async () => undefined);
     const givenUp = new AbortController();
     response.once("close", () => givenUp.abort());

@@ -89,6 +89,12 @@ export type JoinOptions = {
    * `false`.
    */
   readonly insecure?: boolean | undefined;
+  /**
+   * While authentication is off, lets anybody who reaches `clientPort` read and change all data. Without it, a replica that has
+   * `server.rootPassword`, or a `clientHost` beyond loopback without client certificates, rejects anonymous callers, and its status is
+   * `degraded`. `insecure` implies it. Default: `false`.
+   */
+  readonly anonymousClients?: boolean | undefined;
   /** The port to which the other replicas connect. Default: 2380, or a free port without `peers`. */
   readonly port?: number | undefined;
   /**
@@ -109,8 +115,8 @@ export type JoinOptions = {
    */
   readonly clientPort?: number | undefined;
   /**
-   * The address on which `clientPort` is opened. Beyond loopback, a new cluster needs `server.rootPassword`, client certificates or
-   * `insecure`. Default: 127.0.0.1.
+   * The address on which `clientPort` is opened. Beyond loopback, it needs authentication (see `server.rootPassword`), client
+   * certificates or `anonymousClients`. Default: 127.0.0.1.
    */
   readonly clientHost?: string | undefined;
   /**
@@ -154,6 +160,7 @@ const optionNames: OptionNames<JoinOptions> = {
     recoverAfterMs: true,
     secret: true,
     insecure: true,
+    anonymousClients: true,
     port: true,
     host: true,
     name: true,
@@ -203,7 +210,7 @@ function checkTypes(options: JoinOptions): void {
     if (value !== undefined && (typeof value !== "string" || value === ""))
       reject(`${name} must be a string that is not empty`);
   }
-  for (const name of ["clientOnly", "temporary", "insecure"] as const)
+  for (const name of ["clientOnly", "temporary", "insecure", "anonymousClients"] as const)
     if (options[name] !== undefined && typeof options[name] !== "boolean")
       reject(`${name} must be true or false`);
   const ranges = {

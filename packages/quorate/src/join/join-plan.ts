@@ -80,7 +80,8 @@ function loginOf(
     reject(
       'server.rootPassword makes a new store require a login, but credentials is missing; give credentials: { username: "root", password }, also to clientOnly scripts',
     );
-  if (options.clientOnly === true || server.insecure === true || "rootPassword" in server) return {};
+  const admitsAnybody = server.insecure === true || server.anonymousClients === true;
+  if (options.clientOnly === true || admitsAnybody || "rootPassword" in server) return {};
   const urls = [server.listenClientUrls ?? [], server.listenClientHttpUrls ?? []].flat();
   const isOpen = (url: string): boolean =>
     url.startsWith("http:") || (url.startsWith("https:") && (server.clientTls?.caFile ?? null) === null);
@@ -90,7 +91,7 @@ function loginOf(
     return isExposed ? { rootPassword: null } : {};
   if (isExposed || (open.length > 0 && options.credentials !== undefined))
     reject(
-      `a store that starts empty has no users, so anybody who reaches ${open.join(", ")} could read and change all data. Set server.rootPassword, and log in with credentials; or replace clientPort with server.listenMetricsUrls. To do without a login, set insecure: true`,
+      `a store that starts empty has no users, so anybody who reaches ${open.join(", ")} could read and change all data. Set server.rootPassword, and log in with credentials; or replace clientPort with server.listenMetricsUrls. To do without a login, set anonymousClients: true`,
     );
   return {};
 }
@@ -182,6 +183,7 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
     promptLeaseExpiry: true,
     ...server,
     ...(insecure && { insecure }),
+    ...((server.anonymousClients ?? options.anonymousClients) === true && { anonymousClients: true }),
     restWhenIdle:
       server.restWhenIdle ??
       (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,

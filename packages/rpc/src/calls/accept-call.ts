@@ -54,13 +54,13 @@ export function acceptJsonCall(
   environment: CallEnvironment,
   route: Route,
   head: Pick<CallHead, "timeout" | "rawHeaders">,
-  peer: string,
+  caller: Pick<CallConnection, "peer" | "isTrusted">,
   wire: CallWire,
 ): CallReceiver | null {
   const { path } = route.method;
   try {
     mustServe(environment);
-    const connection = { peer, certificateName: null, responseCopies: jsonCopies };
+    const connection = { ...caller, certificateName: null, responseCopies: jsonCopies };
     const context = makeContext(environment, route, "gateway", head, connection);
     return makeCall(environment, route, jsonCodec, context, wire, null);
   } catch (error) {

@@ -11,6 +11,8 @@ export type CallConnection = {
   readonly peer: string;
   /** Common name of the client's verified certificate. */
   readonly certificateName: string | null;
+  /** See `CallContext.isTrusted`. Default false. */
+  readonly isTrusted?: boolean;
   /** How many times its rows a stream's message takes while it is encoded and sent; see `MemoryBudget.open`. */
   readonly responseCopies?: number;
   /** The server closed the connection after unanswered pings. The client may not have noticed. */

@@ -17,6 +17,8 @@ export type CallContext = {
   readonly peer: string;
   /** Common name of the verified client certificate. Null without one, and for gateway calls. */
   readonly certificateName: string | null;
+  /** Whether the caller has a verified client certificate, or did not arrive at a client port. Default false. @internal */
+  readonly isTrusted?: boolean;
   readonly via: "grpc" | "gateway" | "http";
   /** The client's timeout in milliseconds (from `grpc-timeout`), or null if it set none. */
   readonly timeoutMs: number | null;

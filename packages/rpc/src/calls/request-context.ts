@@ -46,6 +46,10 @@ export class RequestContext implements CallContext {
     return this.connection.certificateName;
   }
 
+  get isTrusted(): boolean {
+    return this.connection.isTrusted === true;
+  }
+
   get isGivenUp(): boolean {
     return this.connection.isGivenUp === true;
   }

@@ -20,6 +20,7 @@ import type { RpcLimits } from "../rpc-limits.ts";
 import {
   type HttpRequest,
   type HttpResponse,
+  isTrustedSocket,
   peerOf,
   respondStatus,
   respondWrongMethod,
@@ -84,7 +85,7 @@ export class Gateway {
     const wire = new GatewayWire(request, response, this.limits);
     const { "grpc-timeout": timeout } = request.headers;
     const head = { timeout: typeof timeout === "string" ? timeout : null, rawHeaders: metadataOf(request) };
-    wire.attach(acceptJsonCall(this.environment, route, head, peerOf(request.socket), wire));
+    wire.attach(acceptJsonCall(this.environment, route, head, callerOf(request), wire));
     if (route.kind !== "duplex") this.limitBody(request);
   }
 
@@ -106,7 +107,7 @@ export class Gateway {
     const metadata = metadataOf(request);
     const rawHeaders = token === null ? metadata : ["authorization", token, ...metadata];
     wire.attach(
-      acceptJsonCall(this.environment, route, { timeout: null, rawHeaders }, peerOf(request.socket), wire),
+      acceptJsonCall(this.environment, route, { timeout: null, rawHeaders }, callerOf(request), wire),
     );
     return true;
   }
@@ -323,4 +324,8 @@ function tokenOf({ headers }: HttpRequest, acceptsCookie: boolean): string | nul
 
 function withoutLineFeed(line: Uint8Array): Uint8Array {
   return line.at(-1) === lineFeed ? line.subarray(0, -1) : line;
+}
+
+function callerOf({ socket }: HttpRequest) {
+  return { peer: peerOf(socket), isTrusted: isTrustedSocket(socket) };
 }

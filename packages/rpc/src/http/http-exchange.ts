@@ -45,6 +45,18 @@ export function peerOf(socket: Socket): string {
   return remoteFamily === "IPv6" ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
 }
 
+const privateSockets = new WeakSet<Socket>();
+
+/** Records that a connection did not arrive at a client port. */
+export function markPrivate(socket: Socket): void {
+  privateSockets.add(socket);
+}
+
+/** Whether a connection has a verified client certificate, or did not arrive at a client port. */
+export function isTrustedSocket(socket: Socket): boolean {
+  return privateSockets.has(socket) || ("authorized" in socket && socket.authorized === true);
+}
+
 /** Sends a plain-text response. */
 export function respondText(
   response: HttpResponse,

@@ -18,7 +18,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";
 import type { HttpHandler, UpgradeHandler } from "../http/http-exchange.ts";
-import { peerOf } from "../http/http-exchange.ts";
+import { isTrustedSocket, markPrivate, peerOf } from "../http/http-exchange.ts";
 import { clientPreface } from "../http2/frame.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
@@ -182,6 +182,7 @@ export class Listener {
 
   /** Serves a connection that was accepted elsewhere. */
   take(socket: Socket): void {
+    markPrivate(socket);
     this.server.emit("connection", socket);
   }
 
@@ -320,7 +321,7 @@ export class Listener {
       alpn = socket.alpnProtocol;
       if (!bunVersion) limitTlsWrites(socket, this.target.budget);
     }
-    const caller = { peer, certificateName };
+    const caller = { peer, certificateName, isTrusted: isTrustedSocket(socket) };
     if (alpn === "h2") this.target.onHttp2(socket, caller);
     else if (alpn === "http/1.1") this.serveHttp1(socket);
     else this.sniff(socket, caller);

@@ -88,7 +88,12 @@ const onlyGrpc: HttpHandler = (_request, response) => {
 };
 
 /** An encoded response moves to the application's thread, and is the application's memory from then on. */
-const localConnection: CallConnection = { peer: "in-process:0", certificateName: null, responseCopies: 1 };
+const localConnection: CallConnection = {
+  peer: "in-process:0",
+  certificateName: null,
+  isTrusted: true,
+  responseCopies: 1,
+};
 
 const noUpgrades: UpgradeHandler = () => null;
 

@@ -8,8 +8,11 @@
  * This member may not have applied an acknowledged grant yet. Before it rejects a request, it therefore confirms that
  * it is up to date, with one quorum round trip that all waiting requests share. It does the same before it
  * allows a request that has no second check, and fails that request if no quorum responds.
+ *
+ * While authentication is off, the store checks nothing, so closed client ports (`client-ports.ts`) are enforced only here.
  */
 
+import { authService } from "@quorate/etcd-api";
 import type { CallContext, Identity, RateLimit } from "@quorate/rpc";
 import { RpcError } from "@quorate/rpc";
 import type { AuthEvent, AuthRejectionCode, AuthView } from "@quorate/store";
@@ -17,11 +20,13 @@ import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type AccessRule, countsRevision } from "./access-rule.ts";
 import { type AccessTable, changesCluster } from "./access-table.ts";
 import type { Authenticator } from "./authenticator.ts";
+import type { ClientPorts } from "./client-ports.ts";
 
 /** The dependencies of {@link AccessControl}. */
 export type AccessControlDeps = {
   readonly view: AuthView;
   readonly table: AccessTable;
+  readonly ports: ClientPorts;
   readonly authenticator: Authenticator;
   /** Resolves when everything acknowledged before is applied here. */
   readonly confirm: () => Promise<unknown>;
@@ -43,6 +48,7 @@ const leasesPerStep = 256;
 export class AccessControl {
   readonly view: AuthView;
   readonly table: AccessTable;
+  readonly ports: ClientPorts;
   private readonly deps: AccessControlDeps;
   private readonly listeners = new Set<() => void>();
   private changes = 0;
@@ -50,6 +56,7 @@ export class AccessControl {
   constructor(deps: AccessControlDeps) {
     this.view = deps.view;
     this.table = deps.table;
+    this.ports = deps.ports;
     this.deps = deps;
   }
 
@@ -59,7 +66,8 @@ export class AccessControl {
   }
 
   /**
-   * Admits a request or throws, synchronously if no waiting is needed. Watches always pass: see {@link watchRefusal}.
+   * Admits a request or throws, synchronously if no waiting is needed. Watches always pass, unless the client ports are closed:
+   * see {@link watchRefusal}.
    * @throws RpcError
    */
   admit(path: string, request: object, context: CallContext): void | Promise<void> {
@@ -69,6 +77,7 @@ export class AccessControl {
     // That of a stream's previous message.
     context.refusal = null;
     if (this.view.enabled) return this.admitUser(this.table.rule(path), request, context);
+    if (this.closedPortError(context) !== null) return this.admitAtClosedPort(path, request, context);
     if (!changesCluster(path) || this.deps.role() !== "follower") return;
     // Authentication may have just been enabled.
     return this.confirmUsers(false).then(() => this.recheck(this.table.rule(path), request, context, null));
@@ -89,6 +98,28 @@ export class AccessControl {
     } catch (error) {
       if (isNeeded()) throw error;
     }
+  }
+
+  /** The error for a request that closed client ports reject, or null. `AuthEnable` has its own check: see `services/auth-switch.ts`. */
+  closedPortError(context: CallContext): RpcError | null {
+    const { error } = this.ports;
+    if (error === null || context.isTrusted === true) return null;
+    const { path } = context;
+    return this.table.rule(path).need === "public" || path === authService.methods.authEnable.path
+      ? null
+      : error;
+  }
+
+  private demandOpenPort(context: CallContext): void {
+    const error = this.closedPortError(context);
+    if (error !== null) throw error;
+  }
+
+  /** Authentication may have just been enabled. */
+  private async admitAtClosedPort(path: string, request: object, context: CallContext): Promise<void> {
+    await this.deps.catchUp();
+    this.demandOpenPort(context);
+    return this.admitUser(this.table.rule(path), request, context);
   }
 
   private admitUser(rule: AccessRule, request: object, context: CallContext): void | Promise<void> {
@@ -114,7 +145,7 @@ export class AccessControl {
 
   /** Returns why a watch on a range is rejected, or null. A watch requires read permission. */
   watchRefusal(context: CallContext, key: Uint8Array, rangeEnd: Uint8Array): RpcError | null {
-    if (!this.view.enabled) return null;
+    if (!this.view.enabled) return this.closedPortError(context);
     try {
       const { principal } = this.current(context) ?? this.identifyNow(context) ?? { principal: null };
       const code = this.view.authorizeRange(principal, key, rangeEnd, "read");
@@ -152,9 +183,10 @@ export class AccessControl {
 
   /**
    * Returns the caller's current identity, or null for an anonymous caller.
-   * @throws RpcError if the identity is no longer valid
+   * @throws RpcError if the identity is no longer valid, or the client ports have closed
    */
   current(context: CallContext): Identity | null {
+    this.demandOpenPort(context);
     if (context.identity === null || !this.view.enabled) return context.identity;
     context.identity = this.deps.authenticator.renew(context.identity, this.changes);
     return context.identity;
@@ -267,6 +299,8 @@ export class AccessControl {
     context: CallContext,
     identity: Identity | null,
   ): AuthRejectionCode | null {
+    // Authentication may have been disabled while the caller was identified.
+    this.demandOpenPort(context);
     context.identity = identity;
     return rule.judge(this.view, identity?.principal ?? null, request);
   }
@@ -277,7 +311,7 @@ export class AccessControl {
     context: CallContext,
     bound: Identity | null,
   ): Promise<void> {
-    if (!this.view.enabled) return;
+    if (!this.view.enabled) return this.demandOpenPort(context);
     context.identity = bound;
     const code = this.judge(rule, request, context, await this.identify(rule, context));
     if (code !== null) throw rejectionError(code);

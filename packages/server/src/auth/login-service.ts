@@ -8,6 +8,7 @@
  * An unknown user, a user without a password and a wrong password all get the same response after the same time.
  */
 
+import { hash as digest, timingSafeEqual } from "node:crypto";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { Identity } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
@@ -88,6 +89,18 @@ export class LoginService {
     );
     const principal = { kind: "user", name, authRevision: view.revision } as const;
     return { user: name, by: "password", principal, passwordHash, tokenName: null, version: -1 };
+  }
+
+  /**
+   * Compares a password with one from the member's settings, under the same throttle as a login.
+   * @throws RpcError `authentication failed`, `too many requests`
+   */
+  compare(name: string, password: string, expected: string, peer: string): Promise<void> {
+    return this.throttle.run(name, peer, turnWaitMs, async (attempt) => {
+      if (timingSafeEqual(digest("sha256", password, "buffer"), digest("sha256", expected, "buffer"))) return;
+      attempt.guess = JSON.stringify([name, password]);
+      throw etcdError("authenticationFailed");
+    });
   }
 
   /**

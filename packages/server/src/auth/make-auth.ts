@@ -6,13 +6,14 @@ import type { MemberClock, MemberSeams } from "@quorate/member";
 import { RateLimit } from "@quorate/rpc";
 import type { StoreMember } from "@quorate/store-member";
 import type { FillRandom } from "../encryption/value-cipher.ts";
-import type { ServerSettings } from "../settings.ts";
+import type { BaseSettings } from "../settings.ts";
 import { AccessControl } from "./access-control.ts";
 import type { AccessRule } from "./access-rule.ts";
 import { AccessTable } from "./access-table.ts";
 import type { AuditSink } from "./audit.ts";
 import { AuditTrail } from "./audit-trail.ts";
 import { Authenticator } from "./authenticator.ts";
+import { ClientPorts } from "./client-ports.ts";
 import { LoginService } from "./login-service.ts";
 import { LogoutService } from "./logout-service.ts";
 import { PasswordLogins } from "./password-logins.ts";
@@ -23,7 +24,7 @@ import { SimpleTokens } from "./simple-tokens.ts";
 /** The dependencies of {@link makeAuth}; see `ServerCoreDeps`. */
 export type AuthBase = {
   readonly storeMember: StoreMember;
-  readonly settings: Pick<ServerSettings, "auth">;
+  readonly settings: BaseSettings;
   readonly clock: MemberClock;
   readonly wallNow: () => number;
   readonly random: MemberSeams["random"];
@@ -77,6 +78,7 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
   const access = new AccessControl({
     view: auth.view,
     table,
+    ports: new ClientPorts(auth.view, base.settings),
     authenticator,
     confirm,
     catchUp,

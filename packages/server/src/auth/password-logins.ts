@@ -35,6 +35,15 @@ export function splitCredentials(credentials: string): readonly [string, string]
   return [credentials.slice(0, colon), credentials.slice(colon + 1)];
 }
 
+/** The `name:password` in a request's `authorization: Basic …`, or null. */
+export function basicCredentialsOf(context: CallContext): string | null {
+  // A browser may add this header automatically to a request that another site makes to the gateway.
+  if (context.via === "gateway") return null;
+  const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
+  const credentials = Buffer.from(encoded ?? "", "base64").toString();
+  return credentials.includes(":") ? credentials : null;
+}
+
 /** Verifies the passwords that requests carry. */
 export class PasswordLogins {
   private readonly deps: PasswordLoginsDeps;
@@ -53,15 +62,8 @@ export class PasswordLogins {
 
   /** The `name:password` of a request, from `authorization: Basic …`; null: it has none, or its API takes only tokens. */
   credentialsOf(context: CallContext): string | null {
-    // A browser may add this header automatically to a request that another site makes to the gateway.
-    if (
-      context.via === "gateway" ||
-      !(context.path === outsidePath || this.deps.table.usesLocalUsers(context))
-    )
-      return null;
-    const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
-    const credentials = Buffer.from(encoded ?? "", "base64").toString();
-    return credentials.includes(":") ? credentials : null;
+    const takesPasswords = context.path === outsidePath || this.deps.table.usesLocalUsers(context);
+    return takesPasswords ? basicCredentialsOf(context) : null;
   }
 
   /**

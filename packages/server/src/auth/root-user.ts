@@ -62,11 +62,6 @@ export async function untilRootExists(
     }
     await pause(clock, retryMs, signal);
   }
-  if (password !== null && member.isRunning && !auth.view.enabled)
-    log(
-      "configuration-warning",
-      "authentication is off in this cluster, and a root password applies only to a new one; run: quorate user add root, and then: quorate auth enable",
-    );
 }
 
 function lacksRoot(view: AuthView): boolean {

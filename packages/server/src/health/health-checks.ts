@@ -14,6 +14,8 @@ export type HealthSource = {
   readonly isIsolated: boolean;
   /** Which of its archive's settings keeps the member from serving; null if none does. It is then alive but not ready. @internal */
   readonly archiveProblem?: string | null;
+  /** Why the client ports reject anonymous callers; null if they do not. The member is then alive but not ready. @internal */
+  readonly portsProblem?: string | null;
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
   /** The names of the active alarms: NOSPACE, CORRUPT. Writes that are rejected for a full volume count as NOSPACE. */
@@ -83,7 +85,8 @@ export class HealthChecks {
   /** Empty: healthy. */
   private async healthReason(excluded: readonly string[], isSerializable: boolean): Promise<string> {
     const { source } = this;
-    const refusal = source.refusal ?? (isSerializable ? null : source.archiveProblem) ?? null;
+    const refusal =
+      source.refusal ?? (isSerializable ? null : (source.archiveProblem ?? source.portsProblem)) ?? null;
     if (refusal !== null) return refusal;
     if (source.isIsolated) return isolatedText;
     const alarm = source.alarms.find((name) => !excluded.includes(name));
@@ -108,8 +111,8 @@ export class HealthChecks {
       single === undefined ? checkNames[kind].filter((name) => !excluded.includes(name)) : [single];
     const lines: string[] = [];
     let isOk = true;
-    const { isIsolated, archiveProblem = null } = this.source;
-    const notReady = isIsolated ? isolatedText : archiveProblem;
+    const { isIsolated, archiveProblem, portsProblem = null } = this.source;
+    const notReady = isIsolated ? isolatedText : (archiveProblem ?? portsProblem);
     const refusal = this.source.refusal ?? (kind === "readyz" ? notReady : null);
     // A starting member is alive but not ready: it may wait a long time for its peers.
     if (refusal !== null && kind === "readyz") {

@@ -25,6 +25,9 @@ export class MemberHealth implements HealthSource {
   /** Set if the server has an archive. @internal */
   archive: Pick<Archiver, "settingsProblem"> | null = null;
 
+  /** The client ports, once the member has started. @internal */
+  ports: { readonly error: Error | null } | null = null;
+
   /** Attaches the started member. `timeoutMs` limits the linearizable read. */
   attach(storeMember: StoreMember, timeoutMs: number): void {
     this.storeMember = storeMember;
@@ -49,6 +52,11 @@ export class MemberHealth implements HealthSource {
   /** @internal */
   get archiveProblem(): string | null {
     return this.archive?.settingsProblem ?? null;
+  }
+
+  /** @internal */
+  get portsProblem(): string | null {
+    return this.ports?.error?.message ?? null;
   }
 
   get isStoppingForRepair(): boolean {
@@ -81,9 +89,9 @@ export class MemberHealth implements HealthSource {
     return this.storeMember?.member.status() ?? null;
   }
 
-  /** Whether authentication is known to be disabled. */
+  /** Whether authentication is known to be disabled, and anonymous callers are served. */
   get isOpen(): boolean {
-    return this.storeMember?.auth.view.enabled === false;
+    return this.storeMember?.auth.view.enabled === false && this.portsProblem === null;
   }
 
   async readLinearizable(): Promise<void> {

@@ -12,6 +12,7 @@ import {
   Gateway,
   type HttpHandler,
   type HttpRequest,
+  isTrustedSocket,
   peerOf,
   RpcCode,
   RpcError,
@@ -232,11 +233,11 @@ export class ServerHttp {
       throw new RpcError(RpcCode.unavailable, "the server is starting and cannot authorize requests yet");
     }
     const certificateName = this.settings.clientTls?.clientCertAuth ? certificateNameOf(request) : null;
-    const { credentials, peer } = outsideRequestOf(request);
+    const outside = outsideRequestOf(request);
     try {
-      return await authorize(this.callers, { what, credentials, certificateName, peer });
+      return await authorize(this.callers, { ...outside, what, certificateName });
     } catch (error) {
-      if (credentials !== null || !isDenial(error)) throw error;
+      if (outside.credentials !== null || !this.callers.needsLogin || !isDenial(error)) throw error;
       throw new RpcError(
         RpcCode.unauthenticated,
         "authentication is enabled: provide the credentials of a user with the root role",
@@ -272,6 +273,7 @@ function outsideRequestOf({ method, url, headers, socket }: HttpRequest): Outsid
     what: `${method} ${url?.replace(/\?.*/s, "")}`,
     credentials: credentialsOf(headers.authorization),
     peer: peerOf(socket),
+    isTrusted: isTrustedSocket(socket),
   };
 }
 

@@ -6,6 +6,7 @@
 import type { RangeRequest } from "@quorate/etcd-api";
 import { encryptionService, healthService, kvService, maintenanceService } from "@quorate/etcd-api";
 import type { AdmissionCheck, CallContext, Route } from "@quorate/rpc";
+import { tokenOf } from "../auth/authenticator.ts";
 import { etcdError } from "../protocol/error-table.ts";
 import type { BaseCore } from "./core.ts";
 
@@ -36,6 +37,8 @@ export function makeAdmissionCheck(core: BaseCore): AdmissionCheck {
   };
   // Check an anonymous caller with an empty request, to get the usual error, rate limit and audit record.
   const beforeDecoding: AdmissionCheck["beforeDecoding"] = (route, context) => {
+    if (core.access.closedPortError(context) !== null && tokenOf(context) === null)
+      return admit(route, route.method.request.create(), context);
     if (!core.access.view.enabled || context.identity !== null) return;
     return core.access
       .isIdentified(context)

@@ -10,6 +10,7 @@ import { authService, type Method } from "@quorate/etcd-api";
 import type { CallContext, Router } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import type { AuthChangeCommand, Permission } from "@quorate/store";
+import { AuthSwitch } from "./auth-switch.ts";
 import type { ServerCore } from "./core.ts";
 
 type HeaderOnly = { readonly header: etcd.ResponseHeader | null };
@@ -40,8 +41,15 @@ function registerChanges(router: Router, core: ServerCore): void {
       return { header: core.header(revision) };
     });
   };
-  change(methods.authEnable, () => ({ kind: "auth-enable" }));
-  change(methods.authDisable, () => ({ kind: "auth-disable" }));
+  const authSwitch = new AuthSwitch(core);
+  change(methods.authEnable, async (_request, context) => {
+    await authSwitch.prepareEnable(context);
+    return { kind: "auth-enable" };
+  });
+  change(methods.authDisable, async () => {
+    await authSwitch.checkDisable();
+    return { kind: "auth-disable" };
+  });
   change(methods.userAdd, async ({ name, password, options }) => {
     const noPassword = options?.noPassword ?? false;
     const passwordHash = noPassword ? new Uint8Array(0) : await core.login.hash(password);

@@ -10,6 +10,7 @@ import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";
 import type { StoreCallOptions } from "@quorate/store-member";
 import { outsidePath, quorumFreeMark } from "../auth/access-table.ts";
+import type { ClientPorts } from "../auth/client-ports.ts";
 import { OriginGuard } from "../auth/origin-guard.ts";
 import { splitCredentials } from "../auth/password-logins.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
@@ -27,6 +28,8 @@ export type OutsideRequest = {
   readonly credentials: string | null;
   /** The user by client certificate, which counts without `credentials`. @internal */
   readonly certificateName?: string | null;
+  /** See `CallContext.isTrusted`. Default false. @internal */
+  readonly isTrusted?: boolean;
   /** `address:port` of the client. */
   readonly peer: string;
   /** The request concerns only the registry: its password is checked against this member's copy of the users. Default false. */
@@ -75,12 +78,20 @@ export class Callers {
    * @internal
    */
   warnOfForeignPage(origin: string): void {
-    if (this.core.access.view.enabled || this.lines.take("") === null) return;
+    if (this.needsLogin || this.ports.error !== null || this.lines.take("") === null) return;
     this.log(
       "foreign-page-allowed",
       "a web page of another origin called this member, and can read and write all keys; replace * in --cors with the origins that you trust, or enable authentication",
       { origin: origin.slice(0, originCharsMax) },
     );
+  }
+
+  /**
+   * The member's client ports, to which a front end adds its own.
+   * @internal
+   */
+  get ports(): ClientPorts {
+    return this.core.access.ports;
   }
 
   /**
@@ -219,6 +230,7 @@ function contextOf({
   peer,
   credentials,
   certificateName = null,
+  isTrusted = false,
   account,
   isForRegistry = false,
 }: OutsideRequest): CallContext {
@@ -234,6 +246,7 @@ function contextOf({
     metadata,
     peer,
     certificateName,
+    isTrusted,
     via: "http",
     timeoutMs: null,
     signal,

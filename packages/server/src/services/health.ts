@@ -18,10 +18,12 @@ export function registerHealth(router: Router, core: ServerCore): void {
   router.serverStream(methods.watch, (request, context, sink) => watch(core, request, context, sink));
 }
 
-/** An isolated or removed member reports NOT_SERVING. One without a leader still serves what it can. */
+/** A member that is isolated, removed or has closed its client ports reports NOT_SERVING. One without a leader still serves what it can. */
 function servingStatus(core: ServerCore): ServingStatus {
   const { isIsolated, isRemoved } = core.storeMember.member.health();
-  return isIsolated || isRemoved ? ServingStatus.NOT_SERVING : ServingStatus.SERVING;
+  return isIsolated || isRemoved || core.access.ports.error !== null
+    ? ServingStatus.NOT_SERVING
+    : ServingStatus.SERVING;
 }
 
 /** Sends the current status, and then each change. */
@@ -44,10 +46,12 @@ async function watch(
     // Deferred, because the member must not be called from inside its event.
     if (source === "member") core.clock.defer(tell);
   });
+  const stopFollowing = core.access.onChange(tell);
   try {
     await aborted(signal);
   } finally {
     unsubscribe();
+    stopFollowing();
   }
   throw signal.reason;
 }

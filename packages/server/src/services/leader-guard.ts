@@ -100,6 +100,10 @@ class GuardedContext implements CallContext {
     return this.original.metadata(name);
   }
 
+  get isTrusted(): boolean {
+    return this.original.isTrusted === true;
+  }
+
   // The admission check updates the original context.
   get identity(): CallContext["identity"] {
     return this.original.identity;

@@ -537,9 +537,9 @@ export class SimulatedMachine implements ServerMachine {
     if (this.program !== null) return this.program(host, gate);
     const listener = testbed.world.listen?.(this.describeProcess(host)) ?? null;
     this.listener = listener;
-    const { assignments } = readArguments(
-      [...(this.outsiderFlags ?? this.flags)].map(([flag, value]) => `--${flag}=${value}`),
-    );
+    // Simulated machines have no loopback, and most clusters run without authentication.
+    const flags = new Map([["anonymous-clients", "true"], ...(this.outsiderFlags ?? this.flags)]);
+    const { assignments } = readArguments([...flags].map(([flag, value]) => `--${flag}=${value}`));
     const readFile = (path: string): Buffer =>
       Buffer.from(this.provisioned.contents(this.files.get(path) ?? path));
     const {

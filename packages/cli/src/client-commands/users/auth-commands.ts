@@ -33,7 +33,10 @@ export function addAuthCommands(program: Command, io: CommandIo): void {
 }
 
 const enableDetails = `Every client must then authenticate as a user, and is limited to the permissions of that user's roles. The
-user root must exist, and is granted the role root if necessary.`;
+user root must exist, and is granted the role root if necessary.
+
+If the member has a root password, pass --user root with that password. The command then also creates the user root, or resets its
+password to that one. This works on a member whose client ports reject anonymous callers.`;
 
 function addEnable(group: Command, io: CommandIo): void {
   defineCommand(group, io, {
@@ -41,7 +44,11 @@ function addEnable(group: Command, io: CommandIo): void {
     usage: "",
     summary: "enable authentication",
     details: enableDetails,
-    examples: ["quorate user add root", "quorate auth enable"],
+    examples: [
+      "quorate user add root",
+      "quorate auth enable",
+      "quorate auth enable --user root < root-password",
+    ],
     flags: {},
     async run({ args }, { output, connect }) {
       rejectArguments(args, "enable");
@@ -76,7 +83,8 @@ function addDisable(group: Command, io: CommandIo): void {
     name: "disable",
     usage: "",
     summary: "disable authentication",
-    details: "Every client then has full access. Users and roles are kept.",
+    details:
+      "Every client then has full access. Users and roles are kept. The command is rejected if a member would then close its client ports; restart that member with --anonymous-clients first.",
     examples: ["quorate auth disable --user root"],
     flags: {},
     async run({ args }, { output, connect }) {

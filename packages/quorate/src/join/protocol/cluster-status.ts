@@ -35,7 +35,8 @@ export type ReplicaStatus = {
 export type ClusterStatus = {
   /**
    * `degraded` means that a voter is down or behind, a standby with a disk waits for a vacant vote, the quota is reached, the data are
-   * corrupt, a volume is full, an election is in progress, or a second cluster is serving.
+   * corrupt, a volume is full, an election is in progress, a second cluster is serving, or the client port rejects anonymous callers
+   * because authentication is off.
    * `unavailable` means that writes fail, because the cluster has no quorum or has lost its lease on the archive.
    */
   readonly state: "healthy" | "degraded" | "unavailable";
@@ -69,10 +70,11 @@ export function withoutMember(message: string): ClusterStatus {
   return { state: "unavailable", message, role: "client", leader: null, failureTolerance: 0, members: [] };
 }
 
-/** `alarms` are the store's active ones. */
+/** `alarms` are the store's active ones. `portsProblem` is why the member's client ports are closed. */
 export function statusOf(
   member: Member<unknown>,
   alarms: readonly { readonly alarm: number }[] = [],
+  portsProblem: string | null = null,
 ): ClusterStatus {
   const { peers, lead, config, hasLostQuorum, isIsolated, autopilot } = member.status();
   const voters = peers.filter(({ id }) => config.voters.includes(id));
@@ -100,6 +102,7 @@ export function statusOf(
       ...describeFullVolumes(member, peers),
       ...(autopilot?.isPaused === false ? describeVacantVotes(peers, voters, autopilot.voters) : []),
       ...(failed.length === 0 ? [] : [`these voters are down or behind: ${failed.toSorted().join(", ")}`]),
+      ...(portsProblem === null ? [] : [portsProblem]),
     ];
     return { state: problems.length === 0 ? "healthy" : "degraded", message: problems.join("; ") };
   };

@@ -365,7 +365,7 @@ export class Replica {
     const origin = prospects?.origin;
     this.publish(
       {
-        ...statusOf(member, this.server?.storeMember.store.alarms),
+        ...statusOf(member, this.server?.storeMember.store.alarms, this.server?.portsProblem),
         ...(origin && { origin }),
         holds: {
           tokenFloor: this.tokenFloor,

@@ -50,7 +50,12 @@ export class LiveCluster {
       ];
       const launch = {
         command,
-        environment: { ...target.environment, ...clock?.environment },
+        // Namespaces have addresses beyond loopback. etcd ignores this variable, but would reject the flag.
+        environment: {
+          ...(target.network === "namespaces" && { QUORATE_ANONYMOUS_CLIENTS: "true" }),
+          ...target.environment,
+          ...clock?.environment,
+        },
         logPath: join(directory, `${name}.log`),
       };
       const member = this.add(new LiveMember(place + 1, name, { endpoints: [clientUrl] }, launch));
