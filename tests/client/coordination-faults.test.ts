@@ -12,10 +12,6 @@ import { TestClock } from "@quorate/testkit/clock";
 import type { Rig } from "@quorate/testkit/fixtures/client/rig";
 import { simulatedTest } from "@quorate/testkit/fixtures/client/simulated-rig";
 import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
-import { HistoryLimit } from "../../packages/coordination/src/history-limit.ts";
-import { Caller } from "../../packages/etcd-client/src/calls/caller.ts";
-import { newGrpcConnection } from "../../packages/etcd-client/src/calls/grpc-connection.ts";
-import { resolveSettings } from "../../packages/etcd-client/src/settings.ts";
 import { onSimulatedAndEtcd } from "./simulated-and-etcd.ts";
 
 const sameId = ["--initial-cluster-token=same"];
@@ -306,28 +302,23 @@ onSimulatedAndEtcd("coordination under faults", { concurrency: true, timeout: 60
     await rig.until(async () => (await limiter.consume()).isAllowed);
   });
 
-  both("a store that keeps a million revisions causes one warning, and a compacted one none", async (rig) => {
-    const cluster = await rig.start();
-    const { endpoints } = cluster;
-    const client = await rig.connect({ endpoints });
-    const { revision: compacted } = await client.put("key", "1");
-    const { revision: kept } = await client.put("key", "2");
-    await client.compact(kept);
+  both("a store that approaches its quota causes one warning before it rejects writes", async (rig) => {
+    const cluster = await rig.start(1, ["--quota-backend-bytes=4194304"]);
+    const client = await rig.connect({ endpoints: cluster.endpoints });
+    // Before 3.6, etcd does not report its quota, and the client assumes 2 GiB.
+    if ((await client.maintenance.status()).dbSizeQuota === 0) return;
     const warnings: string[] = [];
     const listener = (warning: Error & { code?: string }): void => {
       if (warning.code === "QUORATE_HISTORY_GROWS") warnings.push(warning.message);
     };
     process.on("warning", listener);
     rig.after(() => process.off("warning", listener));
-    const caller = new Caller(resolveSettings(rig.withSeams({ endpoints }), newGrpcConnection));
-    rig.after(() => caller.close());
-    // A million real writes take minutes, so the test only reports their revisions.
-    for (const oldest of [compacted, kept])
-      new HistoryLimit(caller, null).noteWrite("key", oldest + 1_000_000);
-    await rig.until(() => warnings.length > 0);
-    await client.put("key", "a round trip later");
+    const map = await client.map("large");
+    // Quorate compacts a history before it warns, so each write has a key of its own.
+    for (let count = 0; warnings.length === 0; count++) await map.set(`${count}`, "x".repeat(1500));
+    for (let count = 0; count < 101; count++) await map.set("small", count);
     assert.equal(warnings.length, 1);
-    assert.match(warnings[0] ?? "", /--auto-compaction-retention/);
+    assert.match(warnings[0] ?? "", /uses [569]\d % of its quota.*--auto-compaction-retention/);
   });
 });
 

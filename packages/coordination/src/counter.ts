@@ -189,7 +189,7 @@ export class Counter {
     let value = sent.result.previous;
     for (const { amount, result } of additions) result.resolve((value += amount));
     this.known = { value, exists: true };
-    history.noteWrite(this.key, sent.revision);
+    history.noteWrite(sent.revision);
     if (sent.result.isContended) this.yieldToOthers(sentMs);
     // Only concurrent additions gain from a pause.
     else if (additions.length + this.waiting.length > 1) this.nextWriteMs = clock.now() + writeIntervalMs;
@@ -281,7 +281,7 @@ export class Counter {
     this.known = { value: total, exists: true };
     if (hasBatch) guard.noteHeld(ground);
     this.yieldToOthers(sentMs);
-    history.noteWrite(key, result.revision);
+    history.noteWrite(result.revision);
     for (const [index, addition] of additions.entries()) {
       const after = totals[index] ?? null;
       if (after !== null) addition.result.resolve(after);

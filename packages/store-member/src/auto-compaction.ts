@@ -3,7 +3,8 @@
  *
  * - `periodic`: keeps the history of a period. The revision is sampled every tenth of the period, or of an hour if that
  *   is shorter, and the store is compacted once per period or hour.
- * - `revision`: keeps a number of revisions, checked every five minutes.
+ * - `revision`: keeps a number of revisions, without those that the store has skipped. It is checked every five minutes, and when a
+ *   member first leads, because a process may not live that long.
  *
  * With `onQuota`, every member also compacts for its own quota, since quotas may differ, and clears its NOSPACE alarm. With
  * `nearQuota`, it compacts only when room is short.
@@ -67,8 +68,8 @@ const nearQuotaBytesMin = 1024 * 1024;
 /** With `followsData`: a watch may lag by so many bytes of writes, or by this share of the store. */
 const followedBytesMin = 32 * 1024 * 1024;
 const followedShare = 1 / 4;
-/** The history is compacted in steps of a quarter of what is kept. */
-const marksPerHistory = 4;
+/** The history is compacted in steps of this share of what is kept. */
+const followedStep = 1 / 4;
 
 /** A revision, and the bytes that were written up to it. */
 type Mark = { readonly revision: number; readonly bytes: number };
@@ -83,10 +84,10 @@ export class AutoCompactor {
   private samples: Sample[] = [];
   private lastRevision = 0;
   private lastAtMs: number;
-  /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota` and `nearQuota`. */
+  private readonly setting: AutoCompaction;
+  /** The revision that is compacted next by bytes, and the bytes written up to it. Until there is one, the stored history is measured. */
   private mark: Mark | null = null;
-  /** The marks within the kept history, oldest first; null without `followsData`. */
-  private readonly recent: Mark[] | null;
+  private hasLed = false;
   /** Whether the history stays until three quarters of the quota are used. */
   private readonly hasRetention: boolean;
   private readonly isOnQuota: boolean;
@@ -108,23 +109,31 @@ export class AutoCompactor {
     this.propose = propose;
     this.isOnQuota = setting.onQuota === true;
     this.hasRetention = setting.mode !== "off" || !this.isOnQuota;
-    this.recent = setting.followsData === true ? [] : null;
+    this.setting = setting;
     this.lastAtMs = clock.now();
     if (setting.mode === "periodic") {
       const roundMs = Math.min(setting.retentionMs, hourMs);
       this.every(roundMs / samplesPerRound, () => this.checkAge(setting.retentionMs, roundMs));
     } else if (setting.mode === "revision") {
-      this.every(revisionEveryMs, () => this.compactTo(this.store.revision - setting.retention));
+      this.every(revisionEveryMs, () => this.checkCount());
     }
-    if (!this.isOnQuota && setting.nearQuota !== true) return;
-    this.mark = { revision: store.revision, bytes: this.writtenBytes };
     if (this.isOnQuota) this.every(alarmEveryMs, () => this.checkAlarms());
   }
 
   /** Called inside the store. Commits are frequent enough: the less room is left, the smaller they are. */
   note({ kind }: StoreEvent): void {
-    if (kind === "flushed" && this.mark !== null) this.clock.defer(() => this.checkBytes());
-    if (kind === "flushed" && this.recent !== null) this.clock.defer(() => this.followData());
+    if (kind === "restored") this.mark = null;
+    if (kind !== "flushed") return;
+    if (this.isOnQuota || this.setting.nearQuota === true) this.clock.defer(() => this.checkBytes());
+    if (this.setting.followsData === true) this.clock.defer(() => this.followData());
+  }
+
+  /** Called outside apply, when the leader may have changed. */
+  noteLeadership(): void {
+    if (this.hasLed || this.isStopped || !this.member.isLeader) return;
+    this.hasLed = true;
+    this.checkCount();
+    if (this.setting.followsData === true) this.followData();
   }
 
   stop(): void {
@@ -143,6 +152,12 @@ export class AutoCompactor {
     this.compactTo(target.revision);
   }
 
+  private checkCount(): void {
+    const { setting, store } = this;
+    if (setting.mode !== "revision" || !this.member.isLeader) return;
+    this.compact(store.measureHistory((history) => history.revisionBefore(setting.retention)));
+  }
+
   private compactTo(revision: number): void {
     if (revision <= Math.max(1, this.lastRevision, this.store.compactRevision)) return;
     this.lastRevision = revision;
@@ -156,36 +171,36 @@ export class AutoCompactor {
 
   private checkBytes(): void {
     const { mark, store, writtenBytes } = this;
-    if (this.isStopped || mark === null) return;
-    const newBytes = writtenBytes - mark.bytes;
-    const isVolumeFull = this.outgrowsVolume(newBytes);
-    if (!isVolumeFull && newBytes <= Math.max(this.isOnQuota ? 0 : nearQuotaBytesMin, store.roomBytes / 8))
-      return;
+    if (this.isStopped) return;
+    const newBytes = mark === null ? store.measureHistory(({ bytes }) => bytes) : writtenBytes - mark.bytes;
+    const volumeBytes = this.outgrownVolumeBytes(newBytes);
+    const keptBytes = volumeBytes ?? Math.max(this.isOnQuota ? 0 : nearQuotaBytesMin, store.roomBytes / 8);
+    if (newBytes <= keptBytes) return;
     this.mark = { revision: store.revision, bytes: writtenBytes };
-    if (isVolumeFull || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
-      this.compact(mark.revision);
+    if (volumeBytes !== null || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
+      this.compact(
+        mark?.revision ?? store.measureHistory((history) => history.revisionBeforeBytes(keptBytes)),
+      );
   }
 
   private followData(): void {
-    const { recent, store, writtenBytes } = this;
-    if (this.isStopped || recent === null) return;
+    const { store } = this;
+    if (this.isStopped || !this.member.isLeader) return;
     const keptBytes = Math.max(followedBytesMin, followedShare * store.usedBytes());
-    if (writtenBytes - (recent.at(-1)?.bytes ?? -Infinity) >= keptBytes / marksPerHistory)
-      recent.push({ revision: store.revision, bytes: writtenBytes });
-    const old = recent
-      .splice(0, recent.findLastIndex(({ bytes }) => writtenBytes - bytes >= keptBytes) + 1)
-      .at(-1);
-    if (old !== undefined) this.compactTo(old.revision);
+    if (store.measureHistory(({ bytes }) => bytes) >= keptBytes * (1 + followedStep))
+      this.compactTo(store.measureHistory((history) => history.revisionBeforeBytes(keptBytes)));
   }
 
-  private outgrowsVolume(newBytes: number): boolean {
+  /** What a nearly full volume keeps of the history, if `newBytes` exceed that; otherwise null. */
+  private outgrownVolumeBytes(newBytes: number): number | null {
     const { diskSpace, spaceGate } = this.member;
-    if (spaceGate.isOpen()) return false;
+    if (spaceGate.isOpen()) return null;
     const keptBytes = Math.min(
       historyBytesMin,
       ...diskSpace.volumes.map(({ totalBytes }) => totalBytes * historyShare),
     );
-    return newBytes > keptBytes && !spaceGate.admit("history", keptBytes * roomPerHistoryByte);
+    const isOutgrown = newBytes > keptBytes && !spaceGate.admit("history", keptBytes * roomPerHistoryByte);
+    return isOutgrown ? keptBytes : null;
   }
 
   /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */
@@ -197,7 +212,9 @@ export class AutoCompactor {
   }
 
   /** A failure is made up for by the next compaction. */
-  private compact(revision: number): void {
+  private compact(wanted: number): void {
+    // A revision that was current between two skips looks skipped itself.
+    const revision = this.store.measureHistory((history) => history.issuedUpTo(wanted));
     if (revision > Math.max(1, this.store.compactRevision))
       this.propose({ kind: "compaction", revision }).catch(() => undefined);
   }

@@ -139,6 +139,7 @@ export class StoreMember {
   private readonly calls: LeaseCalls;
   private readonly check: CorruptionCheck;
   private readonly compactor: AutoCompactor;
+  private readonly compactionListeners = new Set<() => void>();
   private readonly unsubscribe: () => void;
   private readonly untrack: (() => void) | undefined;
   private readonly neighbours = new Map<Neighbour, ApplicationHandler>();
@@ -369,15 +370,28 @@ export class StoreMember {
   }
 
   /**
-   * Discards old versions. With `physical`, resolves only when they are deleted from this member's backend.
+   * Discards old versions. With `physical`, resolves only when they are deleted from this member's backend. A revision that the store has
+   * skipped stands for the last one before it.
    * @throws MemberError
    */
   async compact(revision: number, physical: boolean, options: StoreCallOptions = {}): Promise<Outcome> {
-    const outcome = await this.execute({ kind: "compaction", revision }, options);
+    let outcome = await this.execute({ kind: "compaction", revision }, options);
+    if (!outcome.ok && outcome.code === "compacted") {
+      // The command itself must reject a skipped revision, as every release does. Having applied it, this member knows all skips.
+      const issued = this.store.measureHistory((history) => history.issuedUpTo(revision));
+      if (issued > 0 && issued < revision)
+        outcome = await this.execute({ kind: "compaction", revision: issued }, options);
+    }
     if (!outcome.ok || !physical) return outcome;
     await this.maintenance.compact();
     await this.maintenance.settle();
     return outcome;
+  }
+
+  /** Calls `listener` inside apply after each compaction, until the returned function is called. @internal */
+  onCompaction(listener: () => void): () => void {
+    this.compactionListeners.add(listener);
+    return () => void this.compactionListeners.delete(listener);
   }
 
   // --- reading
@@ -767,8 +781,9 @@ export class StoreMember {
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "restored") this.archiveGate?.noteRestored();
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);
-    if (event.kind === "compacted" || event.kind === "restored")
-      this.measured("clean-up", () => this.maintenance.compact()).catch(() => undefined);
+    if (event.kind !== "compacted" && event.kind !== "restored") return;
+    this.measured("clean-up", () => this.maintenance.compact()).catch(() => undefined);
+    for (const listener of this.compactionListeners) listener();
   }
 
   /** Called inside apply, so it only records that watches are ready. */
@@ -786,7 +801,9 @@ export class StoreMember {
   /** An expiry deletes keys, so none may precede the start record. */
   private noteLeadership(): void {
     this.start.wake();
-    if (!this.start.isDue) this.lessor.noteLeadership();
+    if (this.start.isDue) return;
+    this.lessor.noteLeadership();
+    this.compactor.noteLeadership();
   }
 
   /** The cluster that waits for this asks again after a failure. */
@@ -795,7 +812,7 @@ export class StoreMember {
       kind: "compaction",
       revision,
       raises: true,
-      ...(keepsHistory && { keepsHistory }),
+      ...(keepsHistory && { keepsHistory: "all" }),
     };
     await this.execute(command, { principal: systemPrincipal }).catch(() => undefined);
   }

@@ -183,6 +183,34 @@ test("nearQuota: all history stays while it fits, and gives way before the quota
   assert.deepEqual(alarmEvents(all), []);
 });
 
+/** Restarts the only member after every `bytes` of writes to three keys. */
+async function writeBetweenRestarts(all: StoreCluster, restarts: number, bytes: number): Promise<void> {
+  const host = all.cluster.host("a");
+  for (let count = 0; count < restarts; count++) {
+    await write(all, await all.leader(), { count: 5, width: 1 }, (number) => put(number % 3, bytes / 5));
+    await all.cluster.advance(1500);
+    host.crash();
+    host.start();
+    await all.cluster.ready();
+  }
+}
+
+test("nearQuota: a member that restarts after every few writes compacts before the quota", async () => {
+  const all = await start({ store: { quotaBytes: 8 * mebibyte, autoCompaction: nearQuota } });
+  await writeBetweenRestarts(all, 25, mebibyte / 2);
+  assert.deepEqual(alarmEvents(all), []);
+});
+
+test("followsData: a member that restarts after every few writes keeps between 32 and 40 MiB of them", async () => {
+  const all = await start({ store: { autoCompaction: { mode: "off", followsData: true } } });
+  await writeBetweenRestarts(all, 11, 5 * mebibyte);
+  const { revision, compactRevision } = (await all.leader()).store;
+  assert.ok(
+    revision - compactRevision >= 32 && revision - compactRevision <= 40,
+    `${revision - compactRevision} MiB`,
+  );
+});
+
 test("onQuota: a follower compacts for its own smaller quota", async () => {
   const all = await start({ names: ["a", "b", "c"], store: { autoCompaction: onQuota } });
   const [host = assert.fail()] = all.cluster.followers();

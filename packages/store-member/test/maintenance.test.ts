@@ -11,6 +11,7 @@ import { blame, blameByVote, CorruptionCheck } from "../src/corruption-check.ts"
 import type { StoreMember } from "../src/index.ts";
 
 const minuteMs = 60_000;
+const high = 2 ** 51;
 
 async function fill(all: StoreCluster, storeMember: StoreMember, revisions: number): Promise<void> {
   const puts = Array.from({ length: revisions }, (_, at) =>
@@ -147,6 +148,33 @@ test("revision-based compaction retains the configured number of revisions", asy
   await fill(all, await all.leader(), 300);
   await all.cluster.advance(6 * minuteMs);
   assert.equal((await all.leader()).status().compactRevision, 201);
+});
+
+/** Writes 60 revisions after each of three skips, which are a million apart. */
+async function fillBetweenSkips(all: StoreCluster): Promise<void> {
+  const leader = await all.leader();
+  for (let skip = 0; skip < 3; skip++) {
+    await all.run(
+      leader.execute({ kind: "compaction", revision: high + skip * 1e6, raises: true, keepsHistory: "all" }),
+    );
+    await fill(all, leader, 60);
+  }
+}
+
+test("compaction by revisions does not count those that were skipped", async () => {
+  const all = await StoreCluster.started({ store: { autoCompaction: { mode: "revision", retention: 100 } } });
+  await fillBetweenSkips(all);
+  await all.cluster.advance(6 * minuteMs);
+  assert.equal((await all.leader()).status().compactRevision, high + 1e6 + 20);
+});
+
+test("a compaction of a skipped revision discards the history before it, once", async () => {
+  const all = await StoreCluster.started();
+  await fillBetweenSkips(all);
+  const follower = all.follower();
+  assert.equal((await all.run(follower.compact(high + 1.5e6, true))).ok, true);
+  assert.equal(follower.status().compactRevision, high + 1e6 + 60);
+  assert.deepEqual(await all.run(follower.compact(high + 1.5e6, true)), { ok: false, code: "compacted" });
 });
 
 /** Values get records of their own, which are not cached, so a change in the backend shows at once. */

@@ -35,6 +35,7 @@ import { lostBatchesName, type StartRecord } from "./commands/start-record.ts";
 import { type Decryptor, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
 import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
+import { History } from "./keys/history.ts";
 import { generationPointerKey, sidecarKey } from "./keys/key-layout.ts";
 import { clockRevisionMin, isPassedOver } from "./keys/key-space.ts";
 import type { KeyValue } from "./keys/key-value.ts";
@@ -613,6 +614,17 @@ export class Store {
     const roomBytes = quotaBytes === 0 ? Number.POSITIVE_INFINITY : quotaBytes - this.usedBytes();
     if (sizeLimitBytes === null) return roomBytes;
     return Math.min(roomBytes, sizeLimitBytes - backend.sizes().totalBytes - buffer.bufferedBytes);
+  }
+
+  /** A measure of the history, or 0 if the store has failed or that history is damaged, which is reported as an event. @internal */
+  measureHistory(measure: (history: History) => number): number {
+    try {
+      this.assertUsable();
+      return measure(new History(this.state.keys));
+    } catch (error) {
+      if (error instanceof StoreError) return 0;
+      throw error;
+    }
   }
 
   /** The number of changes in the latest revision. @internal */

@@ -123,7 +123,7 @@ export async function writeLocks(
     if (readRequest(key).isOwned) discard(coordinator, key.lease);
     if (term.holdMs <= briefMsMax) freeAt(coordinator, lease, endMs);
   }
-  if (used.length > 0) history.noteWrite((keys[0] as KeyValue).keyText(), result.revision);
+  if (used.length > 0) history.noteWrite(result.revision);
   return used.length === terms.length;
 }
 

@@ -219,7 +219,7 @@ export class SemaphoreQueue {
       } else {
         queueKey.setStored(revision);
         queueKey.queueLength = 1 + (isLong ? (this.openMirror?.size ?? 0) : keyValues.length);
-        history.noteWrite(prefix, revision);
+        history.noteWrite(revision);
         this.hasOwners ||= keyValues.some((keyValue) => readRequest(keyValue).owner !== null);
         if (isLong) return "waiting";
         const older = keyValues.filter(({ createRevision }) => createRevision < revision);

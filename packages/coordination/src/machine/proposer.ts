@@ -230,7 +230,7 @@ export class Proposer {
 
   private async attempt(state: ChangeReplica, stampMs: number): Promise<void> {
     const { follower, replicas, turn } = this;
-    const { coordinator, prefix } = this.context;
+    const { coordinator } = this.context;
     const startMs = coordinator.clock.now();
     const [serial, position] = [++this.serial, state.position + 1];
     const calls: Call[] = [];
@@ -265,7 +265,7 @@ export class Proposer {
       return turn.join();
     }
     this.isBusy = true;
-    coordinator.history.noteWrite(prefix, revision);
+    coordinator.history.noteWrite(revision);
     if (!(await follower.reach(revision)) || this.sent.has(serial)) await follower.sync();
   }
 

@@ -343,7 +343,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       throw error instanceof ClientError ? explain(error, this.subject, { isWrite: true }) : error;
     });
     // The write has succeeded, so a cache that cannot follow is no error. It has become stale by then.
-    if (revision !== null) this.coordinator.history.noteWrite(storeKey, revision);
+    if (revision !== null) this.coordinator.history.noteWrite(revision);
     // After a restore of etcd, the copy can be ahead of a write that it lacks.
     if (revision !== null && revision >= seenRevision)
       await mirror.until(() => mirror.revision >= revision || mirror.tooLarge !== null, this.staleAfterMs);

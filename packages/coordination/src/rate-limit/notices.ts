@@ -64,7 +64,7 @@ export class Notices {
   /** Call after a transaction that has found or made this limiter registered. Starts the watch if there is none. */
   noteWrite(lease: bigint, revision: number): void {
     this.registeredLease = lease;
-    this.coordinator.history.noteWrite(`${this.settings.prefix}reset`, revision);
+    this.coordinator.history.noteWrite(revision);
     this.watchAfter(revision);
   }
 

@@ -237,7 +237,7 @@ export class ShareWriter {
         const { results, revision } = await beginTxn(coordinator.caller)
           .do(...writes, ...this.notices.noticeOf(keys, lease, true))
           .commit(writeOptions);
-        coordinator.history.noteWrite(`${settings.prefix}reset`, revision);
+        coordinator.history.noteWrite(revision);
         for (const [index, key] of keys.entries()) {
           const write = results[index];
           const use = share.uses.get(key);

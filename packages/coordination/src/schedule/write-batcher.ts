@@ -83,7 +83,7 @@ export class WriteBatcher {
     const { revision, results } = await beginTxn(caller)
       .do(...batch.map(({ txn }) => txn.nested()))
       .commit({ repeatable: true, timeoutMs: writeTimeoutMs });
-    history.noteWrite(batch[0]?.prefix ?? "", revision);
+    history.noteWrite(revision);
     for (const [index, { outcome }] of batch.entries()) outcome.resolve(results[index]?.succeeded ?? false);
   }
 }

@@ -79,7 +79,7 @@ type Plan = {
   readonly withToken: boolean;
   /** Called before each attempt is sent. */
   readonly onSend: (() => void) | null;
-  readonly waitsForArchive: boolean;
+  readonly metadata: CallMetadata | null;
 };
 
 /** Options of calls within this package. */
@@ -90,11 +90,12 @@ export type InnerOptions = CallOptions & {
   readonly withToken?: boolean;
   /** Called with the error of each failed attempt, by a call that already follows fake timers. */
   readonly onFailure?: (error: ClientError) => void;
-  readonly waitsForArchive?: boolean;
+  /** Added to the usual metadata of a unary call. */
+  readonly metadata?: CallMetadata;
 };
 
 /** The options of a transaction that an automatic recovery must not lose. Without automatic recovery, they have no effect. */
-export const archivedWrite: InnerOptions = { waitsForArchive: true };
+export const archivedWrite: InnerOptions = { metadata: { [archivedWriteMetadata]: "true" } };
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
@@ -450,7 +451,7 @@ export class Caller {
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
     const common = this.metadataFor(method, token, plan.requiresLeader);
-    const metadata = plan.waitsForArchive ? { ...common, [archivedWriteMetadata]: "true" } : common;
+    const metadata = plan.metadata === null ? common : { ...common, ...plan.metadata };
     return method.path === leaseService.methods.leaseKeepAlive.path
       ? firstResponse(this.settings, endpoint, { method, request, metadata }, limits)
       : endpoint.connection.unary(method, message, metadata, limits);
@@ -556,7 +557,7 @@ export class Caller {
       requiresLeader: options.requiresLeader ?? needsLeader(method, request),
       withToken: options.withToken ?? true,
       onSend: options.onSend ?? null,
-      waitsForArchive: options.waitsForArchive ?? false,
+      metadata: options.metadata ?? null,
       // Last, so that an error above leaves no timer.
       deadline: new Deadline(this.settings.clock, this.timeoutOf(options)),
     };

@@ -4,7 +4,13 @@
 
 import { RowMemory } from "@quorate/budget";
 import type * as etcd from "@quorate/etcd-api";
-import { archivedWriteMetadata, kvService, lostBatchesOperand, lostRevisionOperand } from "@quorate/etcd-api";
+import {
+  archivedWriteMetadata,
+  keptRevisionsMetadata,
+  kvService,
+  lostBatchesOperand,
+  lostRevisionOperand,
+} from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
 import {
   type Compare,
@@ -96,9 +102,15 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   });
 
   router.unary(methods.compact, async (request, context) => {
-    const { revision, physical } = request;
+    const kept = Number(context.metadata(keptRevisionsMetadata));
+    const latest =
+      kept > 0
+        ? storeMember.store.measureHistory((history) => history.revisionBefore(Math.ceil(kept)))
+        : null;
+    if (latest === 0) throw etcdError("compacted");
+    const revision = Math.min(request.revision, latest ?? request.revision);
     const response = await core.asCaller(context, (options) =>
-      storeMember.compact(revision, physical, options),
+      storeMember.compact(revision, request.physical, options),
     );
     return { header: core.header(response.revision) };
   });

@@ -229,6 +229,59 @@ export class VersionLog {
     return tail.count > 0 ? sequenceAt(tail, 0) : this.nextSequence;
   }
 
+  /**
+   * Among the revisions in `(floor, from]` that have versions, the one that `count` others follow; 0 if there are too few. `floor` must be
+   * at least the compacted revision. A block is not read if it has a version for each revision that it spans, so a skip that is shorter
+   * than one block may be counted.
+   */
+  countBack(from: number, count: number, floor: number): number {
+    const { directory } = this;
+    if (from <= floor) return 0;
+    let left = count;
+    let [later, laterSequence] = [from + 1, this.after(from)];
+    const previous = (place: Place): Place =>
+      place === tailPlace ? directory.last : directory.previous(place);
+    for (let place = this.placeOf(laterSequence - 1); place !== nowhere; place = previous(place)) {
+      if (place !== tailPlace && later <= from) {
+        const [revision, sequence] = [
+          directory.get(place, Column.revision),
+          directory.get(place, Column.sequence),
+        ];
+        if (revision > floor && later - revision <= Math.min(left, laterSequence - sequence)) {
+          left -= later - revision;
+          [later, laterSequence] = [revision, sequence];
+          continue;
+        }
+      }
+      const block = this.blockAt(place);
+      for (let slot = block.count - 1; slot >= 0; slot--) {
+        const revision = revisionAt(block, slot);
+        if (revision <= floor) return 0;
+        if (revision < later && left-- === 0) return revision;
+        later = Math.min(later, revision);
+      }
+      laterSequence = sequenceAt(block, 0);
+    }
+    return 0;
+  }
+
+  /** About the bytes of the versions from a sequence number on, with their values. */
+  bytesFrom(sequence: number): number {
+    const { directory } = this;
+    const bytesIn = (block: Block): number => {
+      let bytes = 0;
+      for (let slot = slotOf(block, sequence); slot < block.count; slot++)
+        bytes +=
+          block.size / block.count + (isApartAt(block, slot) ? this.scanned.open(block, slot).apartBytes : 0);
+      return bytes;
+    };
+    const place = this.placeOf(sequence);
+    if (place === tailPlace) return bytesIn(this.tail);
+    if (place === nowhere) return this.storedBytes + bytesIn(this.tail);
+    const following = directory.sum(directory.next(place), Number.POSITIVE_INFINITY);
+    return bytesIn(this.blockAt(place)) + following + bytesIn(this.tail);
+  }
+
   /** Replaces a version's value with an encrypted one. */
   replaceValue(sequence: number, value: Uint8Array): void {
     if (this.placeOf(sequence) === tailPlace) this.closeTail();

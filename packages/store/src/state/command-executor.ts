@@ -61,7 +61,7 @@ export type CommandContext = {
 
 /** Leaves half of the safe integers for the writes that follow. */
 const raisedRevisionMax = 2 ** 52;
-/** What a raise keeps of the history if it is asked to. Compactions by a count of revisions fail for a while after it. It is part of the log's format. */
+/** What a raise with `keepsHistory: true` keeps, including skipped revisions. It is part of the log's format. */
 const keptRevisions = 10_000;
 
 /** Executes the commands of the log on one state. */

@@ -303,7 +303,7 @@ export class ShardHolder {
       before + 1,
       ...results.map((result) => (result.succeeded ? result.revision : 0)),
     );
-    coordinator.history.noteWrite(view.prefix, revision);
+    coordinator.history.noteWrite(revision);
     if (!(await mirror.until(() => mirror.revision >= revision, watchMs, signal)))
       await mirror.sync(timeoutMs, signal);
   }

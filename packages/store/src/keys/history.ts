@@ -1,0 +1,53 @@
+/**
+ * Measures the history that no compaction has discarded. A difference of two revisions is no such measure, because restarts, restores and
+ * imports skip revisions.
+ *
+ * The results choose the revision that a member proposes to compact. Commands must not depend on them, because blocks differ between
+ * members. Everything here throws `corrupt` if it meets a damaged block.
+ */
+
+import { isSkipped, type ReadableKeys } from "./key-space.ts";
+
+export class History {
+  private readonly keys: ReadableKeys;
+
+  constructor(keys: ReadableKeys) {
+    this.keys = keys;
+  }
+
+  /** The stored bytes of the versions above the compacted revision. */
+  get bytes(): number {
+    return this.keys.reader.log.bytesFrom(this.firstSequence);
+  }
+
+  /** The revision that `count` revisions with changes have followed; 0 if the history is shorter. */
+  revisionBefore(count: number): number {
+    const { reader, revision, compactRevision } = this.keys;
+    return reader.log.countBack(revision, count, compactRevision);
+  }
+
+  /** The latest revision that at least so many bytes of versions have followed; 0 if the history is shorter. */
+  revisionBeforeBytes(bytes: number): number {
+    const { log } = this.keys.reader;
+    let [low, high] = [this.firstSequence, log.nextSequence];
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (log.bytesFrom(middle) >= bytes) low = middle;
+      else high = middle;
+    }
+    const first = log.seek(low);
+    return first === null ? 0 : log.countBack(first.modRevision - 1, 0, this.keys.compactRevision);
+  }
+
+  /** The revision itself, unless it was skipped. Then the last one with changes before it, or 0 if that is compacted. */
+  issuedUpTo(revision: number): number {
+    const { keys } = this;
+    return isSkipped(keys, revision)
+      ? keys.reader.log.countBack(revision, 0, keys.compactRevision)
+      : revision;
+  }
+
+  private get firstSequence(): number {
+    return this.keys.reader.log.after(this.keys.compactRevision);
+  }
+}
