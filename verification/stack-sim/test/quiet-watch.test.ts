@@ -12,7 +12,8 @@ scenario("a watch of a quiet key resumes after a compaction of the writes to oth
   await watch.started;
   for (let count = 0; count < 10; count++) await client.put("busy", "");
   await client.compact(10);
-  await cluster.sleep(6000);
+  // Far less than the interval at which positions are sent without a compaction.
+  await cluster.sleep(50);
   await cluster.stop("a");
   cluster.start("a");
   await cluster.until(() => cluster.roles === "a+");

@@ -68,7 +68,7 @@ const pollsMax = 4;
 const progressIntervalMsMin = 100;
 const positionEveryMs = 5000;
 const positionEveryRevisions = 100;
-/** A watch that resumes this far behind has probably met a skip to the clock. */
+/** A watch that resumes this far behind gets its position at once. It has probably met a skip to the clock. */
 const skipRevisionsMin = 10_000;
 /** The random fraction of the interval, so that streams do not all report at once. */
 const progressJitter = 0.1;
@@ -165,7 +165,11 @@ class WatchStream {
     const { signal } = this.context;
     const unsubscribe = this.core.access.onChange(() => this.wakeUp());
     this.toldRevision = this.core.revision;
-    if (this.context.metadata(watchPosition.metadata) === "true") this.armPosition();
+    const takesPositions = this.context.metadata(watchPosition.metadata) === "true";
+    if (takesPositions) this.armPosition();
+    const stopListening = takesPositions
+      ? this.core.storeMember.onCompaction(() => this.noteCompaction())
+      : null;
     const iterator = requests[Symbol.asyncIterator]();
     try {
       // Not `untilAborted`, which takes memory for as long as the stream is open.
@@ -179,6 +183,7 @@ class WatchStream {
       if (!signal.aborted) throw error;
     } finally {
       unsubscribe();
+      stopListening?.();
       this.close();
       // Not awaited: a generator handles `return` only after its pending message arrives.
       iterator.return?.().catch(() => undefined);
@@ -294,14 +299,9 @@ class WatchStream {
     this.watches.set(id, watch);
     this.keyBytes += keyBytes;
     if (wantsProgress) this.armProgress();
-    // The next skip to the clock may compact all history from before the last.
-    if (
-      this.cancelPosition !== null &&
-      request.startRevision > 0 &&
-      core.revision - request.startRevision > skipRevisionsMin
-    ) {
+    if (this.cancelPosition !== null && request.startRevision > 0) {
       this.toldRevision = Math.min(this.toldRevision, request.startRevision);
-      this.isPositionDue = true;
+      this.isPositionDue ||= core.revision - request.startRevision > skipRevisionsMin;
     }
     this.control.push(controlResponse(header, id, { created: true }));
   }
@@ -519,18 +519,25 @@ class WatchStream {
     }
     const watchId = this.isProgressRequested ? noWatchId : watchPosition.watchId;
     this.isProgressRequested = false;
+    this.toldRevision = revision;
     if (this.watches.size === 0) return false;
     return this.send(controlResponse(this.core.header(revision), watchId, {}));
   }
 
-  /** Sends the position well before an automatic compaction reaches the last one, and soon after any other has. */
+  /** Called inside apply. If this member stopped now, a client could not resume at a position that the compaction has passed. */
+  private noteCompaction(): void {
+    if (this.core.storeMember.store.compactRevision <= this.toldRevision) return;
+    this.isPositionDue = true;
+    this.wakeUp();
+  }
+
+  /** Sends the position well before an automatic compaction reaches the last one, and after one that a watch was not ready for. */
   private armPosition(): void {
     this.cancelPosition = this.core.clock.setTimer(() => {
       const { revision, storeMember } = this.core;
       const { toldRevision } = this;
       this.isPositionDue =
         revision - toldRevision >= positionEveryRevisions || storeMember.store.compactRevision > toldRevision;
-      if (this.isPositionDue) this.toldRevision = revision;
       this.armPosition();
       if (this.isPositionDue) this.wakeUp();
     }, positionEveryMs);
