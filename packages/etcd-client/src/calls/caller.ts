@@ -374,7 +374,10 @@ export class Caller {
   /** The metadata of a call, with the token from {@link tokenFor}. */
   metadataFor(method: Pick<Method, "path">, token: string, requiresLeader: boolean): CallMetadata {
     const metadata = callMetadata(token, requiresLeader);
-    const authorization = this.passwordFor(method);
+    // While authentication is off there are no tokens, so root proves itself to a member with closed ports by its password.
+    const isEnabling =
+      method.path === authService.methods.authEnable.path && this.settings.credentials?.username === "root";
+    const authorization = isEnabling ? this.basicAuthorization() : this.passwordFor(method);
     return authorization === null ? metadata : { ...metadata, authorization };
   }
 
@@ -423,8 +426,12 @@ export class Caller {
 
   /** The credentials as HTTP Basic authentication, for methods that take them. That scheme allows no colon in a name. */
   private passwordFor({ path }: Pick<Method, "path">): string | null {
+    return registryPaths.has(path) ? this.basicAuthorization() : null;
+  }
+
+  private basicAuthorization(): string | null {
     const { credentials } = this.settings;
-    if (credentials === null || !registryPaths.has(path) || credentials.username.includes(":")) return null;
+    if (credentials === null || credentials.username.includes(":")) return null;
     return `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString("base64")}`;
   }
 
