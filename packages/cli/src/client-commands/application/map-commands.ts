@@ -105,7 +105,7 @@ treats a value that fails it as missing. A value of another type than the presen
       } catch (error) {
         throw badArguments(`the value of "${key}": ${(error as Error).message}`);
       }
-      let value: unknown;
+      let value: NonNullable<unknown> | null;
       try {
         value = JSON.parse(json);
       } catch (error) {
