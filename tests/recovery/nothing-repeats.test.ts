@@ -174,18 +174,60 @@ test("an import that overwrites lowers no counter, and other keys as usual", opt
   for (const key of others) assert.notEqual((await client.get(key))?.text(), "2");
 });
 
+test("an import that overwrites repeats no ID under another prefix", options, async (context) => {
+  const site = await setUp(context);
+  const next = async (prefix: string) => (await site.connect(prefix)).counter("ids").next();
+  await (await (await site.connect("app/")).map("flags")).set("beta", true);
+  assert.deepEqual([await next("app/"), await next("/only/counters/")], [1, 1]);
+  await site.exportKeys();
+  assert.deepEqual([await next("app/"), await next("/only/counters/")], [1001, 1001]);
+  assert.match(await site.importKeys("overwrite"), /1 of the written keys may be counters/);
+  assert.equal(await next("app/"), 2001);
+  await assert.rejects(next("/only/counters/"), unraised);
+});
+
+test(
+  "after an import into a new cluster, tokens keep rising and no slot repeats",
+  options,
+  async (context) => {
+    const site = await setUp(context);
+    const slots: number[] = [];
+    const runOnce = async (): Promise<void> => {
+      const [client, before] = [await site.connect("/app/"), slots.length];
+      const record = ({ slot }: { readonly slot: Date }) => void slots.push(Number(slot));
+      client.schedule("tick", "* * * * * *", record, { missed: "all", onError() {} });
+      await until(() => slots.length > before);
+      await client.close();
+    };
+    await site.save();
+    await site.restore();
+    await runOnce();
+    await site.exportKeys();
+    await runOnce();
+    const last = await tokenOf(await site.connect());
+    await site.startEmpty();
+    await site.importKeys("fail");
+    assert.ok((await tokenOf(await site.connect())) > last);
+    await runOnce();
+    assert.deepEqual(slots, [...new Set(slots)]);
+  },
+);
+
 test("an import that overwrites does not set a schedule back", options, async (context) => {
   const site = await setUp(context);
-  const client = await site.connect();
+  const client = await site.connect("/app/");
+  const usual = await site.connect();
   const slots: number[] = [];
   const job = client.schedule("tick", "* * * * * *", ({ slot }) => void slots.push(Number(slot)));
-  await until(() => slots.length > 0);
+  let runs = 0;
+  const usualJob = usual.schedule("tick", "* * * * * *", () => void runs++);
+  await until(() => slots.length > 0 && runs > 0);
   await site.exportKeys();
-  const exported = slots.length;
-  await until(() => slots.length > exported);
-  await job.stop();
+  const [exported, exportedRuns] = [slots.length, runs];
+  await until(() => slots.length > exported && runs > exportedRuns);
+  await Promise.all([job.stop(), usualJob.stop()]);
   const values = async () =>
-    (await client.getAll("/quorate/schedule/")).filter(({ lease }) => !lease).map((one) => one.text());
+    (await client.getAll("/")).filter(({ lease }) => !lease).map((one) => one.text());
   const before = await values();
   assert.notDeepEqual(before, []);
   await site.importKeys("overwrite");

@@ -90,6 +90,7 @@ export const gatewayPaths: Readonly<Record<string, Readonly<Record<string, reado
   },
   "quorate.counters.Counters": { Add: [] },
   "quorate.holds.Holds": { Renew: [], Release: [] },
+  "quorate.imports.Imports": { Succeed: [] },
   "quorate.archive.Archive": { Wait: ["/v3/archive/wait"] },
   "quorate.encryption.Encryption": {
     Status: ["/v3/encryption/status"],

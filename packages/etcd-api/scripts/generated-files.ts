@@ -25,7 +25,7 @@ export function generateFiles(): Map<string, string> {
   const schemas = readDefinitions();
   const files = new Map(schemas.map((schema) => [schema.file.replace(/\.proto$/, ".ts"), emitFile(schema)]));
   // The lists of all services and messages are published, and these services are not.
-  const unpublished = new Set(["counters.proto", "holds.proto"]);
+  const unpublished = new Set(["counters.proto", "holds.proto", "imports.proto"]);
   files.set("registry.ts", emitRegistry(schemas.filter(({ file }) => !unpublished.has(file))));
   return files;
 }

@@ -19,6 +19,8 @@ export const longFields: Readonly<Record<string, Readonly<Record<string, LongFor
 
   "quorate.holds.ReleaseHoldRequest": { ID: "id", create_revision: "clamped" },
 
+  "quorate.imports.SucceedRequest": { source_revision: "clamped" },
+
   "quorate.archive.WaitForArchiveRequest": { revision: "clamped" },
   "quorate.archive.WaitForArchiveResponse": { revision: "exact" },
 

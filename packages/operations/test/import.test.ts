@@ -29,8 +29,9 @@ function writeExport(
   t: TestContext,
   keys: readonly string[],
   edit = (text: string) => text,
+  revision = 1,
 ): { file: string } {
-  const header = { revision: 1, clusterId: 1n, prefix: new Uint8Array(0), keys: keys.length };
+  const header = { revision, clusterId: 1n, prefix: new Uint8Array(0), keys: keys.length };
   const rest = { value: Buffer.from("new"), createRevision: 1, modRevision: 1, version: 1, lease: 0n };
   const lines = keys.map((key) => formatLine({ kind: "record", record: { key: Buffer.from(key), ...rest } }));
   const body = formatLine({ kind: "header", header }) + lines.join("");
@@ -91,7 +92,23 @@ test("import: counts lines across reads, with a byte order mark and any line end
   await assert.rejects(importKeys(client, split), { message: /line 4: / });
 });
 
-// Last, because it enables authentication.
+test("import: continues above a source that is ahead of the clock, and disturbs no hold or watch", async (t) => {
+  const { revision } = await client.put("live/a", "old");
+  const watch = client.watch({ prefix: "live/" });
+  const ahead = (Date.now() + 3_600_000) * 1000;
+  await client.mutex("live").run(async ({ signal }) => {
+    await importKeys(client, writeExport(t, ["live/b"], undefined, ahead));
+    assert.ok((await client.mutex("other").run(({ fencingToken }) => fencingToken)) > ahead);
+    assert.equal(signal.aborted, false);
+  });
+  for await (const { keyValue } of watch.events()) {
+    assert.equal(keyValue.keyText(), "live/b");
+    break;
+  }
+  assert.equal((await client.get("live/a", { revision }))?.text(), "old");
+});
+
+// The last two, because this one enables authentication.
 test("import: needs no permission for the keys between those of the file", async (t) => {
   const keys = ["allowed/a", "allowed/z"];
   const { auth } = client;
@@ -108,4 +125,30 @@ test("import: needs no permission for the keys between those of the file", async
   });
   const { counts } = await importKeys(importer, writeExport(t, keys), { verify: false });
   assert.equal(counts.written, 2);
+});
+
+test("import: rejects primitives before it writes if the revision cannot be raised, unless repeats are allowed", async (t) => {
+  const connectAs = (username: string) =>
+    connect({ endpoints: urls, credentials: { username, password: "password" } });
+  await using root = await connectAs("root");
+  await root.auth.grantPermission("importer", "readwrite", { prefix: "own/" });
+  await using importer = await connectAs("importer");
+  const keys = [
+    "counter/a",
+    "map/a/b",
+    "schedule/a/state",
+    "finished-schedule/a",
+    "semaphore/a/1",
+    "machine/a/head",
+  ];
+  for (const key of keys) {
+    const importing = importKeys(importer, writeExport(t, ["own/a", `own/${key}`]));
+    await assert.rejects(importing, { code: "rejected", message: /only root can raise/ });
+  }
+  assert.deepEqual(await root.getAll("own/"), []);
+  const { counts } = await importKeys(importer, writeExport(t, ["own/map/a/b"]), {
+    allowRepeats: true,
+    prefix: "own/",
+  });
+  assert.equal(counts.written, 1);
 });

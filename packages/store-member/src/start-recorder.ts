@@ -110,6 +110,17 @@ export class StartRecorder {
     return encodeStartRecord(this.deps.store.startRecord);
   }
 
+  /**
+   * What makes a running cluster the successor of an import's source: the skip of a restore and, with `skipsSlots`, its record. The store
+   * has lost nothing, so it keeps its history and its counters. This member must be settled.
+   */
+  commandsOfImport(sourceRevision: number, skipsSlots: boolean): Command[] {
+    const nowMs = Math.floor(this.deps.wallNow());
+    const { atMs, lostRevision } = this.deps.store.startRecord;
+    const skip = skipTo(clockFloor(sourceRevision, nowMs), "all");
+    return skipsSlots ? [skip, { kind: "start-record", atMs: Math.max(atMs, nowMs), lostRevision }] : [skip];
+  }
+
   /** Called outside apply, when the record or the leader may have changed. */
   wake(): void {
     this.change.abort();

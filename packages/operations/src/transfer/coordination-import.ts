@@ -1,44 +1,59 @@
 /**
- * Recognizes the keys that an import must not set back. The source may have given more IDs and run more slots since it was read. So the
- * import never lowers a counter, marks each one that it writes, and keeps the target's schedules. It knows only the default
- * `coordination.prefix`: under any other, such names may be the application's own keys.
+ * Recognizes the keys that an import must not set back, under any `coordination.prefix`. The source may have given more IDs and run more
+ * slots since it was read. So the import marks each counter that it writes, lowers none, and keeps the target's schedules.
+ *
+ * Under a prefix without other primitives, a counter cannot be told from an application's own key. The import then writes it as it would
+ * any key, and the mark alone keeps its IDs from repeating, as after a restore.
  */
 
-import { counterImportKey, defaultPrefix } from "@quorate/coordination/key-layout";
+import { counterImportKey } from "@quorate/coordination/key-layout";
+import { parseFinished, parseState } from "@quorate/coordination/schedule-state";
 import type { ExportRecord } from "./export-format.ts";
+import { keyText, type PrimitiveFinder } from "./primitive-finder.ts";
 
-const folders = ["/counter/", "schedule/"].map((name) => Buffer.from(name));
-const counterKey = new RegExp(`^${defaultPrefix}counter/([^/]+)$`);
-const scheduleKey = new RegExp(`^${defaultPrefix}(?:stored-|finished-)?schedule/`);
+/** A key that is, or looks like, a counter. */
+export type ImportedCounter = {
+  /** The key that marks it as imported. */
+  readonly mark: Uint8Array;
+  /** False if it may be an application's own key. */
+  readonly isCertain: boolean;
+};
+
+const counterKey = /^(.*\/)counter\/([^/]+)$/s;
+const scheduleKey = /\/(?:(?:stored-)?schedule\/[^/]+\/state|(finished)-schedule\/[^/]*)$/;
 const guardKey = /\/counter\/\/(?:floor|(?:raised|imported)\/[^/]+)$/;
 /** Such as an entry of a map that is named "counter". */
-const otherPrimitive = /.\/(?:map|machine|rate-limit|(?:stored-|finished-)?schedule)\//s;
+const otherPrimitive = /.\/(?:map\/[^/]+\/.|machine\/counter\/(?:pass|tip)$|rate-limit\/[^/]+\/\d+-\d+\/)/s;
 
 /** Whether the key records a raise, a floor or an import. That holds only for the cluster in which it was written. */
 export function isCounterGuard({ key }: ExportRecord): boolean {
-  const name = nameOf(key);
+  const name = keyText(key);
   return guardKey.test(name) && !otherPrimitive.test(name);
 }
 
-/** The key that marks this counter as imported; null if the record is no counter. */
-export function importMarkOf({ key, value, lease }: ExportRecord): Uint8Array | null {
-  const [, name] = counterKey.exec(nameOf(key)) ?? [];
-  if (name === undefined || lease !== 0n || integerOf(value) === null) return null;
-  return Buffer.from(counterImportKey(defaultPrefix, "") + name, "latin1");
+/** Null if the record is no counter. */
+export function counterOf(
+  { key, value, lease }: ExportRecord,
+  primitives: PrimitiveFinder,
+): ImportedCounter | null {
+  if (lease !== 0n || integerOf(value) === null) return null;
+  const text = keyText(key);
+  const [, prefix, name] = counterKey.exec(text) ?? [];
+  if (prefix === undefined || otherPrimitive.test(text)) return null;
+  const mark = Buffer.from(counterImportKey(prefix, "") + name, "latin1");
+  return { mark, isCertain: primitives.isCoordinationPrefix(prefix) };
 }
 
-/** Whether the record is a schedule's, or a counter that is lower than the target's value. */
-export function setsBack(record: ExportRecord, present: Uint8Array): boolean {
-  if (scheduleKey.test(nameOf(record.key))) return true;
-  if (importMarkOf(record) === null) return false;
+/** Whether the target's value is a schedule's record, or a counter that is higher than the record. */
+export function setsBack(record: ExportRecord, present: Uint8Array, primitives: PrimitiveFinder): boolean {
+  const schedule = scheduleKey.exec(keyText(record.key));
+  if (schedule !== null) {
+    const parse = schedule[1] === undefined ? parseState : parseFinished;
+    return parse(new TextDecoder().decode(present)) !== null;
+  }
+  if (counterOf(record, primitives)?.isCertain !== true) return false;
   const [from, to] = [integerOf(present), integerOf(record.value)];
   return from !== null && to !== null && to < from;
-}
-
-/** One character for each byte; empty for a key that cannot belong to a counter or a schedule. */
-function nameOf(key: Uint8Array): string {
-  const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
-  return folders.some((folder) => bytes.includes(folder)) ? bytes.toString("latin1") : "";
 }
 
 function integerOf(value: Uint8Array): number | null {

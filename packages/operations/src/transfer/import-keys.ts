@@ -24,6 +24,7 @@ import {
 import { planMachines } from "./machine-import.ts";
 import { splitBatches } from "./record-batches.ts";
 import { isShardRecord } from "./shard-import.ts";
+import { succeedSource, unsafeImportError } from "./succession.ts";
 import { TargetReader } from "./target-reader.ts";
 
 /** Options of {@link importKeys}. Progress has the phases `import` and `verify`, and counts keys. */
@@ -36,6 +37,11 @@ export type ImportOptions = OperationOptions & {
   readonly onConflict?: ConflictMode;
   /** Compare the target with the source after writing. Default true. */
   readonly verify?: boolean;
+  /**
+   * Import primitives even if the target's revision cannot be raised: in etcd, in an earlier release, or by another user than root. Fencing
+   * tokens can then fall, and at-most-once slots can run again. Default false.
+   */
+  readonly allowRepeats?: boolean;
 };
 
 /** How the target compares with the source after an import, in numbers of keys. */
@@ -64,6 +70,16 @@ export type ImportResult = {
    * @internal
    */
   readonly counters: number;
+  /**
+   * How many more keys were marked as counters, but may be an application's own.
+   * @internal
+   */
+  readonly possibleCounters: number;
+  /**
+   * Why the target's revision was not raised; null if it was.
+   * @internal
+   */
+  readonly obstacle: string | null;
   /** Null if `verify` was false. */
   readonly verification: ImportVerification | null;
 };
@@ -77,10 +93,13 @@ const examplesMax = 5;
  * Copies keys into the cluster of `target`, from another cluster (etcd or Quorate) or from a file of {@link exportKeys}. A file
  * is validated before anything is written. Keys written before a failure stay, and repeating the import continues it. A failed
  * verification does not throw: check `verification.isComplete`. A state machine is copied whole or not at all: one that the target has
- * in another state is never overwritten, and one in the format of release 0.7.0 is rejected. Under the default `coordination.prefix`,
- * a schedule that the target has is kept, and a counter is never lowered. If the import creates or changes a counter, its `next` rejects until its `raise` is called.
- * The keys of `cluster.shards` are not copied.
- * @throws OperationError `aborted`, `conflict`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
+ * in another state is never overwritten, and one in the format of release 0.7.0 is rejected.
+ *
+ * As after a restore, the target's revision skips to the time in microseconds, so that fencing tokens keep rising, and at-most-once slots
+ * from before the import are skipped. If the target cannot do that, a source with primitives is `rejected`; see `allowRepeats`. A schedule
+ * that the target has is kept. If the import creates or changes a counter, its `next` rejects until its `raise` is called. The keys of
+ * `cluster.shards` are not copied.
+ * @throws OperationError `aborted`, `conflict`, `rejected`, `same-cluster`, `invalid-input`, `not-an-export`, `io`, `concurrent-compaction`,
  * `invalid-argument`, `failed`; ClientError
  */
 export function importKeys(
@@ -97,6 +116,7 @@ export function importKeys(
       leases: checkChoice("leases", options.leases ?? "keep", ["keep", "drop", "skip"]),
       onConflict: checkChoice("onConflict", options.onConflict ?? "fail", ["fail", "overwrite", "keep"]),
       verify: options.verify ?? true,
+      allowRepeats: options.allowRepeats === true,
     };
     if ("client" in from) return copy(target, await openClusterSource(from.client, prefix), settings);
     const { withRegularFile, openInput } = hostOf(options);
@@ -127,16 +147,23 @@ async function copy(
   settings: ImportSettings,
 ): Promise<ImportResult> {
   await rejectSameCluster(target, source);
-  const isCopied = await planMachines(target, await source.machines(settings.signal), settings.onConflict);
+  const { machines, primitives } = await source.survey(settings.signal);
+  const isCopied = await planMachines(target, machines, settings.onConflict);
+  // Before any write, because a running replica may use a key at once, and the import may be interrupted.
+  const obstacle = await succeedSource(target, source, primitives);
+  if (obstacle !== null && primitives.example !== null && !settings.allowRepeats)
+    throw unsafeImportError(obstacle, primitives.example);
   const isWanted = (record: ExportRecord): boolean =>
     isCopied(record) && !isCounterGuard(record) && !isShardRecord(record);
-  const writer = new ImportWriter(target, source, settings.leases, settings.onConflict);
+  const writer = new ImportWriter(target, source, primitives, settings.leases, settings.onConflict);
   const { counts } = writer;
   try {
     for await (const page of source.pages()) {
       await writer.write(page, isWanted, settings.signal);
       settings.onProgress?.({ phase: "import", unit: "keys", done: counts.read, total: source.keys });
     }
+    // The source may have run more slots meanwhile.
+    if (obstacle === null) await succeedSource(target, source, primitives);
   } catch (cause) {
     if (counts.written === 0) throw cause;
     const details = [
@@ -155,6 +182,8 @@ async function copy(
     clusterId: source.clusterId,
     counts,
     counters: writer.counters,
+    possibleCounters: writer.possibleCounters,
+    obstacle: obstacle?.cause ?? null,
     verification,
   };
 }

@@ -17,6 +17,10 @@ import { type ExportHeader, type ExportLine, type ExportRecord, parseLine } from
 import { grantedSeconds } from "./export-keys.ts";
 import { readKeyPages } from "./key-pages.ts";
 import { type FoundMachine, MachineFinder } from "./machine-finder.ts";
+import { PrimitiveFinder } from "./primitive-finder.ts";
+
+/** What the keys of a source belong to. */
+export type Survey = { readonly machines: readonly FoundMachine[]; readonly primitives: PrimitiveFinder };
 
 /** Where an import reads from. */
 export type ImportSource = {
@@ -24,14 +28,15 @@ export type ImportSource = {
   readonly clusterId: bigint;
   /** The cluster, if the source is one. */
   readonly client: RpcClient | null;
+  /** The prefix to which the export or the import is limited. */
+  readonly prefix: Uint8Array;
   /** The number of keys that {@link pages} yields. */
   readonly keys: number;
   /** The granted TTL of a lease, in seconds; 0 if it has expired. */
   leaseSeconds(id: bigint): Promise<number>;
   /** The keys in ascending order. */
   pages(): AsyncIterable<readonly ExportRecord[]>;
-  /** The shared machines among the keys. */
-  machines(signal: AbortSignal): Promise<readonly FoundMachine[]>;
+  survey(signal: AbortSignal): Promise<Survey>;
   close(): Promise<void>;
 };
 
@@ -49,6 +54,7 @@ export async function openClusterSource(client: RpcClient, prefix: Uint8Array): 
     revision,
     clusterId,
     client,
+    prefix,
     keys: count,
     leaseSeconds(id) {
       return seconds.getOrInsertComputed(id, () => grantedSeconds(client, id));
@@ -56,16 +62,20 @@ export async function openClusterSource(client: RpcClient, prefix: Uint8Array): 
     async *pages() {
       for await (const page of readKeyPages(client, range, revision)) yield page.kvs;
     },
-    async machines(signal) {
+    async survey(signal) {
       const finder = new MachineFinder();
+      const primitives = new PrimitiveFinder();
       for await (const page of readKeyPages(client, { ...range, keysOnly: true }, revision)) {
         signal.throwIfAborted();
-        for (const record of page.kvs) finder.note(record);
+        for (const record of page.kvs) {
+          finder.note(record);
+          primitives.note(record);
+        }
       }
       for (const { key } of finder.machines().flatMap(({ ends }) => ends))
         for await (const page of readKeyPages(client, toWireRange({ key }), revision))
           for (const record of page.kvs) finder.note(record);
-      return finder.machines();
+      return { machines: finder.machines(), primitives };
     },
     async close() {},
   };
@@ -86,15 +96,16 @@ export async function openFileSource(
   });
   const file = { path, handle, signal };
   try {
-    const { header, leases, keys, machines } = await checkFile(file, prefix);
+    const { header, leases, keys, survey } = await checkFile(file, prefix);
     return {
       revision: header.revision,
       clusterId: header.clusterId,
       client: null,
+      prefix: header.prefix.length > prefix.length ? header.prefix : prefix,
       keys,
       leaseSeconds: async (id) => leases.get(id) ?? 0,
       pages: () => filePages(file, prefix),
-      machines: async () => machines,
+      survey: async () => survey,
       close: () => handle.close(),
     };
   } catch (error) {
@@ -126,7 +137,7 @@ type CheckedFile = {
   readonly header: ExportHeader;
   readonly leases: ReadonlyMap<bigint, number>;
   readonly keys: number;
-  readonly machines: readonly FoundMachine[];
+  readonly survey: Survey;
 };
 
 async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedFile> {
@@ -134,6 +145,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
   const hash = createHash("sha256");
   const leases = new Map<bigint, number>();
   const finder = new MachineFinder();
+  const primitives = new PrimitiveFinder();
   let header: ExportHeader | null = null;
   let all = 0;
   let wanted = 0;
@@ -163,6 +175,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
         if (!startsWith(line.record.key, prefix)) continue;
         wanted += 1;
         finder.note(line.record);
+        primitives.note(line.record);
       }
     }
   if (header === null || end === null || end.keys !== all) {
@@ -176,7 +189,7 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
       "invalid-input",
       `${path}: the content does not match the SHA-256 in the last line`,
     );
-  return { header, leases, keys: wanted, machines: finder.machines() };
+  return { header, leases, keys: wanted, survey: { machines: finder.machines(), primitives } };
 }
 
 type NumberedLine = { readonly line: ExportLine; readonly text: string; readonly number: number };

@@ -21,9 +21,10 @@ import { equalBytes } from "@quorate/foundation/bytes";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { messageOf, quote } from "../text.ts";
-import { importMarkOf, setsBack } from "./coordination-import.ts";
+import { counterOf, setsBack } from "./coordination-import.ts";
 import type { ExportRecord } from "./export-format.ts";
 import type { ImportSource } from "./import-source.ts";
+import type { PrimitiveFinder } from "./primitive-finder.ts";
 import { splitBatches } from "./record-batches.ts";
 import { TargetReader } from "./target-reader.ts";
 
@@ -53,17 +54,27 @@ export class ImportWriter {
   readonly counts: ImportCounts = { read: 0, written: 0, unchanged: 0, skipped: 0, conflicts: 0, leases: 0 };
   /** How many of the written keys are counters. */
   counters = 0;
+  /** How many more were marked as counters, but may be an application's own keys. */
+  possibleCounters = 0;
   private readonly client: RpcClient;
   private readonly target: TargetReader;
   private readonly source: ImportSource;
+  private readonly primitives: PrimitiveFinder;
   private readonly leaseMode: LeaseMode;
   private readonly conflictMode: ConflictMode;
   private readonly granted = new Map<bigint, Promise<void>>();
 
-  constructor(client: RpcClient, source: ImportSource, leaseMode: LeaseMode, conflictMode: ConflictMode) {
+  constructor(
+    client: RpcClient,
+    source: ImportSource,
+    primitives: PrimitiveFinder,
+    leaseMode: LeaseMode,
+    conflictMode: ConflictMode,
+  ) {
     this.client = client;
     this.target = new TargetReader(client);
     this.source = source;
+    this.primitives = primitives;
     this.leaseMode = leaseMode;
     this.conflictMode = conflictMode;
   }
@@ -77,7 +88,9 @@ export class ImportWriter {
     this.counts.read += records.length;
     const wanted = await keepWanted(this.source, this.leaseMode, records.filter(isWanted));
     this.counts.skipped += records.length - wanted.length;
-    const batches = Array.from(splitBatches(wanted, (record) => (importMarkOf(record) === null ? 1 : 2)));
+    const batches = Array.from(
+      splitBatches(wanted, (record) => (counterOf(record, this.primitives) === null ? 1 : 2)),
+    );
     for (let at = 0; at < batches.length; at += concurrency) {
       signal.throwIfAborted();
       const writing = batches.slice(at, at + concurrency).map((batch) => this.writeBatch(batch));
@@ -94,7 +107,8 @@ export class ImportWriter {
       const writes = plan.filter((each) => each.action === "write");
       if (writes.length === 0 || (await this.commit(writes))) {
         this.counts.written += writes.length;
-        this.counters += writes.filter(({ record }) => importMarkOf(record) !== null).length;
+        const counters = writes.flatMap(({ record }) => counterOf(record, this.primitives) ?? []);
+        for (const { isCertain } of counters) this[isCertain ? "counters" : "possibleCounters"] += 1;
         this.counts.unchanged += plan.filter((each) => each.action === "unchanged").length;
         this.counts.conflicts += plan.filter((each) => each.action === "keep").length;
         return;
@@ -111,7 +125,7 @@ export class ImportWriter {
     const isSame = equalBytes(record.value, present.value);
     const hasLease = this.leaseMode !== "keep" || record.lease === present.lease;
     if (isSame && hasLease) return { action: "unchanged", record, modRevision: 0 };
-    if (isSame || (this.conflictMode === "overwrite" && !setsBack(record, present.value))) {
+    if (isSame || (this.conflictMode === "overwrite" && !setsBack(record, present.value, this.primitives))) {
       return { action: "write", record, modRevision: present.modRevision };
     }
     if (this.conflictMode !== "fail") return { action: "keep", record, modRevision: 0 };
@@ -128,8 +142,8 @@ export class ImportWriter {
       success: writes.flatMap(({ record }) => {
         const { key, value, lease } = record;
         const puts = [PutRequest.create({ key, value, lease: keepsLeases ? lease : 0n })];
-        const mark = importMarkOf(record);
-        if (mark !== null) puts.push(PutRequest.create({ key: mark }));
+        const counter = counterOf(record, this.primitives);
+        if (counter !== null) puts.push(PutRequest.create({ key: counter.mark }));
         return puts.map((put) => RequestOp.create({ request: { case: "requestPut", value: put } }));
       }),
     });

@@ -23,6 +23,7 @@ import {
   maintenanceService,
   watchService,
 } from "@quorate/etcd-api";
+import { importsService } from "@quorate/etcd-api/imports";
 import type { CallContext } from "@quorate/rpc";
 import type { AuthRejectionCode, AuthView, Principal } from "@quorate/store";
 import { toStoreDelete, toStorePut, toStoreRange, toStoreTxn } from "../protocol/kv-messages.ts";
@@ -75,6 +76,9 @@ const keyRows = [
     describe: describeAdditions,
   }),
   row(kv.compact, "root", { describe: ({ revision }) => ({ revision }) }),
+  row(importsService.methods.succeed, "root", {
+    describe: ({ sourceRevision }) => ({ revision: sourceRevision }),
+  }),
   row(watchService.methods.watch, "watch", {
     judge: judgeWatch,
     describe: ({ requestUnion }) =>

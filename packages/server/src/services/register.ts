@@ -15,6 +15,7 @@ import { registerEncryption } from "./encryption.ts";
 import { essentialPaths } from "./essential-methods.ts";
 import { registerHealth } from "./health.ts";
 import { registerHolds } from "./holds.ts";
+import { registerImports } from "./imports.ts";
 import { registerKv } from "./kv.ts";
 import { LeaderGuard } from "./leader-guard.ts";
 import { registerLease } from "./lease.ts";
@@ -44,6 +45,7 @@ function registerStoreServices(router: Router, core: ServerCore): void {
   registerLease(router, core, guard);
   registerHolds(router, core);
   registerCounters(router, core);
+  registerImports(router, core);
   registerCluster(router, core);
   registerMaintenance(router, core, guard);
   registerAuth(router, core);

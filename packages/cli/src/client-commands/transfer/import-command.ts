@@ -30,6 +30,9 @@ const importFlags = {
   "on-conflict": text("mode", "keys that already exist with a different value: fail, overwrite or keep", {
     initial: "fail",
   }),
+  "allow-repeats": toggle(
+    "import primitives even if this cluster's revision cannot be raised; fencing tokens can then fall, and slots repeat",
+  ),
   "skip-verification": toggle("do not compare source and target afterwards"),
   "from-cacert": text("file", "verify the source cluster's certificates with this CA bundle"),
   "from-cert": text("file", "client certificate for the source cluster"),
@@ -50,7 +53,11 @@ A state machine is copied whole, without the records of its running replicas. If
 writes nothing, unless --on-conflict keep skips the machine. A machine in the format of Quorate 0.7.0 must first be converted with
 'quorate machine activate'.
 
-Under /quorate/, a schedule is never overwritten and a counter is never lowered. Raises and floors are not copied. If the import
+As after a restore, this cluster's revision skips to the time in microseconds, so that fencing tokens keep rising, and at-most-once
+slots from before the import are skipped. With authentication, that needs root. Where it is not possible, as in etcd, a source with
+primitives is rejected before anything is written, unless you give --allow-repeats.
+
+A schedule is never overwritten. Raises and floors of counters are not copied. If the import
 creates or changes a counter, its next() fails until you run 'quorate counter raise NAME NUMBER', because the source may
 have given more IDs.`;
 
@@ -75,7 +82,12 @@ export function addImportCommand(program: Command, io: CommandIo): void {
           "import needs one of --from URL,URL (a running cluster) and --file FILE (an export)",
         );
       if (context.output.format === "protobuf") throw badFeature("protobuf not supported as output format");
-      const options = { ...modes, prefix: bytesOf(flags.prefix), verify: !flags["skip-verification"] };
+      const options = {
+        ...modes,
+        prefix: bytesOf(flags.prefix),
+        verify: !flags["skip-verification"],
+        allowRepeats: flags["allow-repeats"],
+      };
       // Connects on first use, so that a bad file is reported before a password is requested.
       const target: RpcClient = { rpc: async (...request) => (await context.connect()).call(...request) };
       const source = flags.from === "" ? null : await connectToSource(context, flags);
@@ -89,7 +101,7 @@ export function addImportCommand(program: Command, io: CommandIo): void {
         await source?.close();
       }
       report(context, result);
-      if (result.counters > 0) io.stderr.write(counterWarning(result.counters));
+      for (const warning of warningsOf(result)) io.stderr.write(`Warning: ${warning}\n`);
       if (result.verification?.isComplete !== false) return;
       const { missing, different, examples } = result.verification;
       const text = `${missing} keys are missing and ${different} differ, for example ${examples.join(", ")}`;
@@ -101,9 +113,12 @@ export function addImportCommand(program: Command, io: CommandIo): void {
   });
 }
 
-function counterWarning(count: number): string {
-  const counters = count === 1 ? "1 counter" : `${count} counters`;
-  return `Warning: the import wrote ${counters}. An imported counter's next() fails until you raise it above every ID in use: quorate counter raise NAME NUMBER\n`;
+function* warningsOf({ counters, possibleCounters, obstacle }: ImportResult): Generator<string> {
+  if (counters > 0)
+    yield `the import wrote ${counters} ${counters === 1 ? "counter" : "counters"}. An imported counter's next() fails until you raise it above every ID in use: quorate counter raise NAME NUMBER`;
+  if (possibleCounters > 0)
+    yield `${possibleCounters} of the written keys may be counters, so each PREFIX/counter/NAME has got the mark PREFIX/counter//imported/NAME. A marked counter's next() fails, and names the remedy. If the keys are your own, you can delete the marks.`;
+  if (obstacle !== null) yield `${obstacle}. Fencing tokens can be lower than the source's.`;
 }
 
 type Modes = { readonly leases: LeaseMode; readonly onConflict: ConflictMode };
