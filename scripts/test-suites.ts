@@ -57,7 +57,7 @@ const longTests = filesOf({
 const longSimulations = filesOf({
   "packages/archive/test": "plain-text recovery rolling-change succession temporary",
   "verification/sim/test": "run-liveness",
-  "verification/stack-sim/test": `archive identity join-growth lost-majority machines moved-members own-members schedule-deploys
+  "verification/stack-sim/test": `archive identity import join-growth lost-majority machines moved-members own-members schedule-deploys
     self-forming shards shared-machine-checkpoints slow-handover stack-simulation two-clusters visitors`,
 });
 

@@ -15,6 +15,7 @@ import { neighboursOperator } from "./operators/neighbours/neighbours.ts";
 import { orchestratorOperator } from "./operators/orchestrator/orchestrator.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
+import { importOperator } from "./operators/recovery/import.ts";
 import { writesWorkload } from "./operators/recovery/writes.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { ownMembersInvariants } from "./own-members/invariants.ts";
@@ -70,6 +71,7 @@ export const allWorkloads: readonly Workload[] = [
   archiveRecoveryOperator,
   volumesWorkload,
   missingVolumesOperator,
+  importOperator,
 ];
 
 /** Titles by invariant ID. */

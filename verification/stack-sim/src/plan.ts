@@ -21,6 +21,8 @@ import {
   combinedPercent,
   combinedRun,
   companions,
+  importPercent,
+  importRun,
   machinesPercent,
   machinesRun,
   missingVolumesPercent,
@@ -124,7 +126,8 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     ? shardsRun
     : pickInRotation(seed, runKinds).choice;
   const rotated = isDrawn("shared machine", machinesPercent) ? machinesRun : inTurn;
-  const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : rotated;
+  const moved = isDrawn("import", importPercent) ? importRun : rotated;
+  const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : moved;
   const usual = isDrawn("volumes", volumesPercent) ? volumesRun : other;
   const turn = options.workloads === undefined ? usual : mixedRun;
   const hasOperator = turn.workloads?.some((name) => name in operatorPercents) === true;

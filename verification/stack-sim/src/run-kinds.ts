@@ -83,6 +83,11 @@ export const missingVolumesRun: RunKind = {
   members: [3, 3, 5],
 };
 
+/** The share of the other seeds in which an application moves to a new cluster by an import, in percent. */
+export const importPercent = 4;
+
+export const importRun: RunKind = { workloads: ["import"], weight: 0, activeMs: 2000, members: mostlyOne };
+
 /** The share of the remaining seeds that run a shared machine instead, in percent. */
 export const machinesPercent = 8;
 

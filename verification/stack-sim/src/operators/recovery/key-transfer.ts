@@ -95,7 +95,10 @@ async function changeOnce(
 }
 
 /** Repeats an operation while it fails because of the cluster. Returns any other OperationError. */
-async function repeat<Value>(round: Round, operation: () => Promise<Value>): Promise<Value | OperationError> {
+export async function repeat<Value>(
+  round: Round,
+  operation: () => Promise<Value>,
+): Promise<Value | OperationError> {
   for (;;) {
     try {
       return await operation();
