@@ -16,6 +16,7 @@ const logDefaults: LogMaintenance = {
   measure: () => ({ roomBytes: Number.POSITIVE_INFINITY, owedBytes: 0 }),
   removableBytes: () => 0,
   shrink: async () => undefined,
+  keepSpare: async () => undefined,
   snapshotBytes: () => 0,
   pruneSnapshots: async () => false,
 };

@@ -26,7 +26,7 @@ export type MemberLog = Pick<
 /** The methods that check a log's files and manage their space. */
 export type LogMaintenance = Pick<
   LogStore,
-  "scrub" | "measure" | "removableBytes" | "shrink" | "snapshotBytes" | "pruneSnapshots"
+  "scrub" | "measure" | "removableBytes" | "shrink" | "keepSpare" | "snapshotBytes" | "pruneSnapshots"
 >;
 
 /** A log inside a member, which has every method. @internal */

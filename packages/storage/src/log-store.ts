@@ -300,6 +300,12 @@ export class LogStore {
     if (segments.current.sizeBytes <= 2 * segments.sizes.regularBytes) return;
     writer.endsSegment = true;
     await this.append({ hardState: null, entries: noEntries, mustSync: true });
+    await this.keepSpare();
+  }
+
+  /** Prepares the next segment early, as room that {@link shrink} can give back. Never rejects. @internal */
+  async keepSpare(): Promise<void> {
+    if (this.error === null) await this.deps.segments.keepSpare();
   }
 
   /** Begins to make a snapshot of the state machine; its last entry must have been applied, so it is committed. */

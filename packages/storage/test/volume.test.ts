@@ -118,11 +118,27 @@ test("a log gives up its large segments when another program has filled the volu
   await fill(0);
   await log.shrink();
   await compact();
-  // Of two segments of nearly 8 MiB, one of the smallest size remains.
-  assert.equal(Math.round(medium.freeBytes / mebibyte), 13);
+  // Of two segments of nearly 8 MiB, one of the smallest size remains, and its spare.
+  assert.equal(Math.round(medium.freeBytes / mebibyte), 11);
   await append(100);
   await log.close();
   assert.equal((await place.open())?.storage.lastIndex(), 2);
+});
+
+test("a log without any room gives back half of its smallest spare, once, and regrows it with room", async () => {
+  const { log, append, fill, medium, disk } = await openLog(128 * mebibyte);
+  await append(100);
+  await fill(0);
+  await log.shrink();
+  const other = await disk.open("log/other", "write");
+  for (const expectedBytes of [mebibyte, 0]) {
+    await other.preallocate((await other.size()) + medium.freeBytes);
+    await log.shrink();
+    assert.equal(medium.freeBytes, expectedBytes);
+  }
+  await other.truncate((await other.size()) - 8 * mebibyte);
+  await log.keepSpare();
+  assert.equal(medium.freeBytes, 7 * mebibyte);
 });
 
 test("a log that moves to its spare on a full volume leaves room for the snapshot that frees its first segment", async () => {

@@ -69,6 +69,32 @@ function enlargeVolume(): void {
   execFileSync("mount", ["-o", "remount,size=256m", folder]);
 }
 
+/** Another program takes the last bytes, `rounds` times. Then a client deletes all keys, and writes until that succeeds. */
+async function resumeAfterDeletion(keys: number, valueBytes: number, rounds: number): Promise<void> {
+  const peers = { a: `127.0.0.1:${await freePort()}` };
+  const autoCompaction = { mode: "off", onQuota: true } as const;
+  await using member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers, autoCompaction });
+  const put = (number: number): Promise<Outcome> =>
+    member.execute(putRequest({ key: keyOf(number), value: Buffer.alloc(valueBytes, 1) }));
+  for (const number of range(0, keys)) assert.ok((await put(number)).ok);
+  const { diskSpace } = member.member;
+  for (let round = 0; round < rounds; round++) {
+    while (member.store.durableIndex() < member.store.appliedIndex) await sleep(20);
+    // A volume that is low on room gets its spare within a poll.
+    while (diskSpace.measure().owedBytes > 0) await sleep(20);
+    assert.throws(() => fs.appendFileSync(ballast, Buffer.alloc(32 * 1024 * 1024)), { code: "ENOSPC" });
+    // The member gives back what it can, for the next round to take.
+    if (round < rounds - 1) await member.member.spaceGate.shrink(() => diskSpace.latest.roomBytes > 0);
+  }
+  assert.ok((await member.execute(deleteRangeRequest({ key: keyOf(0), rangeEnd: Uint8Array.of(0) }))).ok);
+  const endMs = performance.now() + 12_000;
+  while (!(await put(0)).ok) {
+    assert.ok(performance.now() < endMs, "writes have not resumed");
+    await sleep(20);
+  }
+  while (member.store.durableIndex() < member.store.appliedIndex) await sleep(20);
+}
+
 const cases: Record<string, () => Promise<void>> = {
   async repeat() {
     const backend = await host.openBackend({ path });
@@ -170,6 +196,10 @@ const cases: Record<string, () => Promise<void>> = {
     }
     while (!(await put(0)).ok) await sleep(20);
   },
+
+  takenFromFew: () => resumeAfterDeletion(20, 1000, 1),
+  takenFromMany: () => resumeAfterDeletion(70, 100_000, 1),
+  takenTwice: () => resumeAfterDeletion(12, 100_000, 2),
 
   async unpack() {
     const settings = { name: "a", dataDir: `${folder}/a`, peers: { a: `127.0.0.1:${await freePort()}` } };

@@ -16,6 +16,9 @@ const titles = {
     "a member whose commit waits takes deletions, rejects defragmentation, stops in order and starts again",
   parts: "a large deletion outlasts restarts without room, and is committed when there is some",
   smallKeys: "many small keys can be deleted, in parts if all at once would not fit, and writes resume",
+  takenFromFew: "writes resume after another program has taken the last bytes beside a nearly empty log",
+  takenFromMany: "writes resume after another program has taken the last bytes beside several segments",
+  takenTwice: "writes resume after another program has also taken what the member gave back",
   unpack:
     "a start that must unpack a snapshot reports that it waits, can be aborted, and continues with room",
   lease: "a lease whose keys cannot be deleted at once is neither revoked nor expired until there is room",

@@ -54,7 +54,7 @@ const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
     "database space exceeded",
     refused(
       "no-space",
-      "the quota or a volume is full: delete keys and compact, or enlarge it; then disarm the NOSPACE alarm if it is raised",
+      "the quota or a volume is full: delete keys and compact, or enlarge it; then disarm the NOSPACE alarm if it is raised. If other files have filled the volume, delete those",
     ),
   ],
   ["corrupt cluster", refused("corrupt", "see which member raised the alarm before trusting any")],

@@ -181,10 +181,25 @@ export class SegmentSet {
     return true;
   }
 
-  /** Cuts a spare that is far larger than the volume now allows. Never rejects. */
+  /**
+   * Cuts a spare that is far larger than the volume now allows. On a volume without any room, it keeps half of the floor: a commit and a
+   * snapshot must be written before any segment can be removed. Never rejects.
+   */
   async shrinkSpare(): Promise<void> {
-    const { regularBytes } = this.sizes;
-    if (this.rolling === null && this.spareBytes > 2 * regularBytes) await this.resizeSpare(regularBytes);
+    if (this.rolling !== null) return;
+    const { regularBytes, floorBytes, availableBytes } = this.sizes;
+    const halfBytes = Math.max(stepBytes, inSteps(floorBytes / 2));
+    const isStarved = availableBytes < stepBytes || this.options.volume?.isAwaited === true;
+    if (this.spareBytes > 2 * regularBytes) await this.resizeSpare(regularBytes);
+    else if (isStarved && this.spareBytes > halfBytes) await this.resizeSpare(halfBytes);
+  }
+
+  /** Prepares the spare, or regrows one that was cut, so that {@link shrinkSpare} has room to give back. Never rejects. */
+  async keepSpare(): Promise<void> {
+    if (this.spareBytes === 0) return void (await this.prepareSpare(false));
+    const { floorBytes, availableBytes } = this.sizes;
+    if (this.rolling === null && this.spareBytes < floorBytes && availableBytes >= 2 * floorBytes)
+      await this.resizeSpare(floorBytes);
   }
 
   /** Begins a new segment in which a batch of `bytes` has room; durable when it resolves. On a full volume, it waits for room. */

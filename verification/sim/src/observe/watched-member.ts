@@ -179,6 +179,7 @@ export function watchLog(log: LogStore, watch: LogWatch): MemberLog {
     removableBytes: (index) => log.removableBytes(index),
     shrink: () => log.shrink(),
     snapshotBytes: (place, part) => log.snapshotBytes(place, part),
+    keepSpare: () => log.keepSpare(),
     pruneSnapshots: (spared) => log.pruneSnapshots(spared),
     async beginSnapshot(metadata) {
       const draft = await log.beginSnapshot(metadata);

@@ -120,6 +120,7 @@ export class DiskSpace {
     if (isDue || levels.own !== "enough" || loop.node.lastIndex !== this.latest.lastIndex) this.update();
     for (const volume of this.volumes) volume.retry();
     if (levels.own === "short" || (levels.own === "full" && isDue)) void this.shrink();
+    if (levels.own === "enough" && !this.latest.isAmple) void loop.log.keepSpare();
     if (!isDue) return;
     this.repeatAtMs = nowMs + repeatMs;
     for (const [peer, { atMs }] of levels.reports)
