@@ -35,7 +35,7 @@ async function setUp(context: TestContext) {
   const [dataDir, wal, backup, old] = [join(dir, "a"), join(dir, "wal"), join(dir, "db"), join(dir, "old")];
   const withWal = [...flags, "--wal-dir", wal];
   /** Resolves to the number of keys at the start, and then deletes them. */
-  const drain = async (given = withWal): Promise<number> => {
+  const drain = async (given: readonly string[] = withWal): Promise<number> => {
     const server = await serveHere(context, given);
     const client = await connect({ endpoints: [url] });
     const count = await client.count({ prefix: "users/" });
@@ -61,7 +61,7 @@ async function setUp(context: TestContext) {
     restore: (...more: string[]) => replace("snapshot", "restore", backup, "--data-dir", dataDir, ...more),
     rescue: (...more: string[]) => replace("rescue", old, "--new-data-dir", dataDir, "--yes", ...more),
     emptyWal: () => fs.rmSync(wal, { recursive: true }),
-    async assertRejected(remedy: RegExp, given = withWal): Promise<void> {
+    assertRejected: async (remedy: RegExp, given = withWal): Promise<void> => {
       const before = contentsOf(dataDir, wal);
       await assert.rejects(serveHere(context, given), ({ message }: Error) => {
         assert.ok(message.includes(wal), message);

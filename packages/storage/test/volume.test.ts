@@ -137,6 +137,10 @@ test("a log without any room gives back half of its smallest spare, once, and re
     assert.equal(medium.freeBytes, expectedBytes);
   }
   await other.truncate((await other.size()) - 8 * mebibyte);
+  const takenBytes = (await other.size()) + medium.freeBytes;
+  await Promise.all([log.keepSpare(), other.preallocate(takenBytes)]);
+  assert.ok((await disk.list("log")).includes("log-spare"), "a spare that cannot grow must stay");
+  await other.truncate((await other.size()) - 8 * mebibyte);
   await log.keepSpare();
   assert.equal(medium.freeBytes, 7 * mebibyte);
 });

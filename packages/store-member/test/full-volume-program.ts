@@ -77,14 +77,16 @@ async function resumeAfterDeletion(keys: number, valueBytes: number, rounds: num
   const put = (number: number): Promise<Outcome> =>
     member.execute(putRequest({ key: keyOf(number), value: Buffer.alloc(valueBytes, 1) }));
   for (const number of range(0, keys)) assert.ok((await put(number)).ok);
-  const { diskSpace } = member.member;
   for (let round = 0; round < rounds; round++) {
     while (member.store.durableIndex() < member.store.appliedIndex) await sleep(20);
-    // A volume that is low on room gets its spare within a poll.
-    while (diskSpace.measure().owedBytes > 0) await sleep(20);
+    // A volume that is low on room gets its spare within a poll, and then takes a moment to fill it.
+    while (!fs.existsSync(`${folder}/a/log/log-spare`)) await sleep(20);
+    for (let freeBytes = -1; freeBytes !== host.disk.freeBytes(folder); await sleep(200))
+      freeBytes = host.disk.freeBytes(folder);
     assert.throws(() => fs.appendFileSync(ballast, Buffer.alloc(32 * 1024 * 1024)), { code: "ENOSPC" });
     // The member gives back what it can, for the next round to take.
-    if (round < rounds - 1) await member.member.spaceGate.shrink(() => diskSpace.latest.roomBytes > 0);
+    if (round < rounds - 1)
+      await member.member.spaceGate.shrink(() => host.disk.freeBytes(folder) > 256 * 1024);
   }
   assert.ok((await member.execute(deleteRangeRequest({ key: keyOf(0), rangeEnd: Uint8Array.of(0) }))).ok);
   const endMs = performance.now() + 12_000;

@@ -213,8 +213,9 @@ export class SegmentSet {
   }
 
   private async resizeSpare(sizeBytes: number): Promise<void> {
+    const { spareBytes } = this;
     this.spareBytes = 0;
-    this.spare = this.makeSpare(sizeBytes, true);
+    this.spare = this.makeSpare(sizeBytes, true, spareBytes < sizeBytes ? spareBytes : 0);
     await this.spare;
   }
 
@@ -294,8 +295,8 @@ export class SegmentSet {
     for (const { file } of this.segments) await file.close();
   }
 
-  /** `isResized`: the file of a ready spare is kept, so that no other program gets its room. */
-  private async makeSpare(sizeBytes: number, isResized = false): Promise<boolean> {
+  /** `isResized`: the file of a ready spare is kept, so that no other program gets its room. `keptBytes` stay if it cannot grow. */
+  private async makeSpare(sizeBytes: number, isResized = false, keptBytes = 0): Promise<boolean> {
     const { disk, directory, emit } = this.options;
     try {
       const file = isResized
@@ -317,6 +318,7 @@ export class SegmentSet {
     } catch (error) {
       const typed = asStorageError(error);
       if (!(typed instanceof StorageError)) throw error;
+      if (keptBytes > 0 && typed.code === "full") return this.makeSpare(keptBytes, true);
       await removeIfThere(disk, joinPath(directory, spareName)).catch(() => undefined);
       this.spare = null;
       this.failure = typed;

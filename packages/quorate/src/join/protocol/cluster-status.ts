@@ -151,7 +151,7 @@ function describeFullVolumes(
   if (full.length === 0) return [];
   const effect = diskSpace.levels.stopsMajority("full") ? "all replicas reject" : "they reject";
   return [
-    `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume`,
+    `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume (if other files have filled it, delete those: deleting keys may not help)`,
   ];
 }
 
