@@ -71,8 +71,8 @@ describe("client ports while authentication is off", () => {
       const failure =
         kind === "unary"
           ? await server.failure(method, {})
-          : await kit.take(server.stream(method, {}).send({})).catch(String);
-      assert.match(String(failure), closed, method.path);
+          : await kit.take(server.stream(method, {}).send({})).then(() => "served", String);
+      assert.match(failure, closed, method.path);
     }
     assert.equal((await server.call(authStatus, {})).enabled, false);
     assert.equal((await server.call(healthService.methods.check, {})).status, ServingStatus.NOT_SERVING);
