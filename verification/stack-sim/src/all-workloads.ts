@@ -12,6 +12,7 @@ import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
 import { missingVolumesOperator } from "./operators/missing-volumes.ts";
 import { neighboursOperator } from "./operators/neighbours/neighbours.ts";
+import { fullRestartsOperator } from "./operators/orchestrator/full-restarts.ts";
 import { orchestratorOperator } from "./operators/orchestrator/orchestrator.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
@@ -72,6 +73,7 @@ export const allWorkloads: readonly Workload[] = [
   volumesWorkload,
   missingVolumesOperator,
   importOperator,
+  fullRestartsOperator,
 ];
 
 /** Titles by invariant ID. */

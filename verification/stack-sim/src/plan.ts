@@ -21,6 +21,8 @@ import {
   combinedPercent,
   combinedRun,
   companions,
+  fullRestartsPercent,
+  fullRestartsRun,
   importPercent,
   importRun,
   machinesPercent,
@@ -122,9 +124,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const inTurn = isDrawn("sharded application", shardsPercent)
-    ? shardsRun
+  const left = isDrawn("full restarts", fullRestartsPercent)
+    ? fullRestartsRun
     : pickInRotation(seed, runKinds).choice;
+  const inTurn = isDrawn("sharded application", shardsPercent) ? shardsRun : left;
   const rotated = isDrawn("shared machine", machinesPercent) ? machinesRun : inTurn;
   const moved = isDrawn("import", importPercent) ? importRun : rotated;
   const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : moved;

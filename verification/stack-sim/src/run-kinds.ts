@@ -104,6 +104,17 @@ export const shardsPercent = 7;
 
 export const shardsRun: RunKind = { ...machinesRun, workloads: ["shards"] };
 
+/** The share of the seeds that are then left, and restart all replicas repeatedly instead, in percent. */
+export const fullRestartsPercent = 6;
+
+export const fullRestartsRun: RunKind = {
+  workloads: ["full-restarts"],
+  hasOwnArchive: true,
+  weight: 0,
+  activeMs: 200,
+  members: [1],
+};
+
 /** The share of the runs with a rescue or a restore that the workload `shards` joins, in percent. */
 export const withShardsPercent = 20;
 

@@ -6,7 +6,7 @@ import { pause } from "@quorate/foundation";
 import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { NameServer } from "./name-server.ts";
-import { Pod } from "./pod.ts";
+import { Pod, type ShortHistory } from "./pod.ts";
 import { Work } from "./work.ts";
 
 /** Longer than the autopilot's default times, except that of a dead standby. */
@@ -23,13 +23,14 @@ export class Deployment {
   readonly dns: NameServer;
   readonly work: Work;
   expect: number;
-  /** These five apply to the pods that start from now on. */
+  /** These six apply to the pods that start from now on. */
   bootstrap: "manual" | "auto" = "auto";
   /** Whether a pod's volume is missing, or its archive has a wrong prefix. */
   isMisplaced = false;
   peers: readonly string[] | undefined;
   recoverAfterMs: number | undefined;
   isTemporary = true;
+  history: ShortHistory | undefined;
   /** Whether the address of a deleted pod drops packets. Otherwise it refuses connections. */
   areDeletedSilent = false;
   /** How long DNS takes to follow the pods. */
@@ -318,7 +319,7 @@ export class Deployment {
     isResumed = false,
     endedTags: readonly number[] = [],
   ): Pod {
-    const { round, recoverAfterMs, peers, bootstrap, isMisplaced } = this;
+    const { round, recoverAfterMs, peers, bootstrap, isMisplaced, history } = this;
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
@@ -329,6 +330,7 @@ export class Deployment {
       peers,
       bootstrap,
       isMisplaced,
+      history,
     });
     round.note(`starting ${name} at ${pod.address}`);
     return pod;

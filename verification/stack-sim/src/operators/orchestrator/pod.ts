@@ -34,7 +34,11 @@ const podArchive = { url: "s3://memory/pods", encrypt: false, autoRecover: true,
 /** How long `join()` holds up an exit. */
 const exitTimeoutMs = 5000;
 
+/** Which part of a replica keeps a short history. The other keeps the default, or never compacts. */
+export type ShortHistory = { readonly compactor: "member" | "client"; readonly keptRevisions: number };
+
 type PodOptions = {
+  readonly history?: ShortHistory | undefined;
   /** Default: a new process at a new address. */
   readonly application?: Application | undefined;
   /** Whether that process finds a member's data. */
@@ -88,7 +92,7 @@ export class Pod {
     isTemporary = true,
     more: PodOptions = {},
   ) {
-    const { application = round.startApplication(name), lookUp, recoverAfterMs, peers } = more;
+    const { application = round.startApplication(name), lookUp, recoverAfterMs, peers, history } = more;
     const { clock, ip } = application;
     const host = { ...application.host, ...(lookUp && !peers && { resolveName: () => lookUp(this) }) };
     this.isTemporary = isTemporary;
@@ -117,7 +121,13 @@ export class Pod {
     // Simulated links have no TLS.
     const { peerSecret: _, ...given } = plan.server;
     const bucket = infrastructureOf(round.testbed).bucketFor(host, archive.url);
-    const settings = completeSettings({ ...given, dataDir });
+    const settings = completeSettings({
+      ...given,
+      dataDir,
+      ...(history?.compactor === "member" && {
+        autoCompaction: { mode: "revision", retention: history.keptRevisions },
+      }),
+    });
     const log = {
       write: (level: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void => {
         if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.isUnarchived = true;
@@ -143,7 +153,10 @@ export class Pod {
     const options = {
       ...seams,
       clock: clientClock,
-      coordination: { replica: name },
+      coordination: {
+        replica: name,
+        ...(history?.compactor === "client" && { keepRevisions: history.keptRevisions }),
+      },
       onEvent: () => undefined,
     };
     this.client = createEmbeddedClient(channel, options, () => "", {
