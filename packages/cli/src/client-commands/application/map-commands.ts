@@ -105,14 +105,7 @@ treats a value that fails it as missing. A value of another type than the presen
       } catch (error) {
         throw badArguments(`the value of "${key}": ${(error as Error).message}`);
       }
-      let value: NonNullable<unknown> | null;
-      try {
-        value = JSON.parse(json);
-      } catch (error) {
-        const cause = json.trim() === "" ? "it is empty" : (error as Error).message;
-        const advice = given === undefined ? "" : `; a text needs quotes inside the shell's, as in '"blue"'`;
-        throw badArguments(`the value of "${key}" is not JSON: ${cause}${advice}`);
-      }
+      const value = parseValue(key, json, given !== undefined);
       rejectRoundedIntegers(json);
       const { ClientError, createClient } = await import("@quorate/client");
       const client = createClient({
@@ -180,6 +173,21 @@ function missingEntry(name: string, key: string): CommandFailure {
     clientExitCode.failure,
     `the map "${name}" has no entry "${key}"; see quorate map get`,
   );
+}
+
+/** Parses the value that an operator has given. @throws the parser's message as bad arguments */
+function parseValue(
+  key: string,
+  json: string,
+  isFromShell: boolean,
+): string | number | boolean | object | null {
+  try {
+    return JSON.parse(json) as ReturnType<typeof parseValue>;
+  } catch (error) {
+    const cause = json.trim() === "" ? "it is empty" : (error as Error).message;
+    const advice = isFromShell ? `; a text needs quotes inside the shell's, as in '"blue"'` : "";
+    throw badArguments(`the value of "${key}" is not JSON: ${cause}${advice}`);
+  }
 }
 
 /** Undefined if the text is not JSON. */
