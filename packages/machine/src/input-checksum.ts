@@ -36,20 +36,26 @@ export function inputChecksum(name: string, input: unknown): number {
     for (const part of kind === "Array" ? parts : parts.subarray(0, count).sort()) writer.u32(part);
     return crc32c(writer.view());
   };
+  for (const object of innermostFirst(input)) sums.set(object, sumOf(object));
+  writer.reset().text(name);
+  return crc32c(write(input).view());
+}
+
+/** Each object of a value once, after its contents, unless they lead back to it. */
+function* innermostFirst(input: unknown): Generator<object, void, undefined> {
+  const seen = new Set<object>();
   // Each object is on the stack twice: first for its contents, and then for itself.
   const stack = isObject(input) ? [{ object: input, isLast: false }] : [];
   for (let top = stack.pop(); top !== undefined; top = stack.pop()) {
     const { object, isLast } = top;
-    if (isLast) sums.set(object, sumOf(object));
-    if (sums.has(object)) continue;
-    sums.set(object, 0);
+    if (isLast) yield object;
+    if (seen.has(object)) continue;
+    seen.add(object);
     stack.push({ object, isLast: true });
     if (!isLeaf(object))
       for (const value of contentsOf(object).values)
         if (isObject(value)) stack.push({ object: value, isLast: false });
   }
-  writer.reset().text(name);
-  return crc32c(write(input).view());
 }
 
 function isObject(value: unknown): value is object {
