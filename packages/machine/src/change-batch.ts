@@ -28,6 +28,7 @@ import {
 import { contextWithTasks } from "./tasks/command-context.ts";
 import { idOf, type Task, taskBytes, taskHeapBytes } from "./tasks/task.ts";
 import { TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
+import { type IdSource, TaskIds, withSeed } from "./tasks/task-ids.ts";
 import { draftOf, queryDraft, Transaction } from "./transaction.ts";
 import { Encoder, isPrimitive, readValue, writePrimitive } from "./value-codec.ts";
 import { type Draft, withClasses } from "./view.ts";
@@ -38,8 +39,7 @@ export const changesBytesMax = 64 * 1024 * 1024;
 const changeHeapBytes = 500;
 
 export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex" | "idLifetimeMs"> & {
-  /** Begins the IDs of effects. It must differ between batches. */
-  readonly idPrefix: string;
+  readonly idSource: IdSource;
   /** The version whose commands run. */
   readonly code: MachineVersion;
   /** The fields of its initial state that the state has not been given. */
@@ -165,7 +165,9 @@ export class ChangeBatch {
       typeof ran === "string"
         ? ({ kind: "threw", message: `it was rejected as ${ran}` } as const)
         : (decodeOutcomes(ran.outcome)[0] as MachineOutcome & { kind: "threw" });
-    this.tasks.fail(timer, timer.attempts + 1, thrown.message);
+    const kept = withSeed(this.options.idSource, timer);
+    if (kept !== timer) this.commandBytes += taskBytes(kept);
+    this.tasks.fail(kept, timer.attempts + 1, thrown.message);
     return skipped(name, {
       ...thrown,
       message: `the command ${name} of the timer ${idOf(timer)} failed: ${thrown.message}`,
@@ -184,7 +186,7 @@ export class ChangeBatch {
   }
 
   private runOnce(name: string, input: unknown, timer: Task | null): Ran {
-    const { code, firstIndex, nowMs, isFull, idPrefix } = this.options;
+    const { code, firstIndex, nowMs, isFull, idSource } = this.options;
     const tasks = new Map<string, Task | null>();
     if (timer !== null) tasks.set(timer.key, null);
     // Near the limit, a command that does not fit may still replace or remove as much as it adds.
@@ -205,7 +207,7 @@ export class ChangeBatch {
       nowMs,
       transaction,
       commands: code.commands,
-      idPrefix,
+      ids: new TaskIds(idSource, index, timer),
       changes: tasks,
       checkMemory,
     });

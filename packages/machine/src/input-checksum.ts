@@ -1,11 +1,15 @@
 /**
- * Tells whether a repeat of an `id` has the same command and input as the first call. On its way, a repeat may have passed a queue or a
+ * Tells whether a repeated command or effect has the same input as the first one. On its way, a repeat may have passed a queue or a
  * database. So the order of keys does not count, nor does whether equal objects are one object, or a property whose value is undefined.
  */
 
 import { ByteWriter, crc32c } from "@quorate/foundation/bytes";
+import { ByteReader } from "@quorate/foundation/record-reader";
 import { classOf } from "./define-machine.ts";
-import { contentsOf, isLeaf, writePrimitive } from "./value-codec.ts";
+import { contentsOf, isLeaf, readValue, writePrimitive } from "./value-codec.ts";
+
+/** Returns hexadecimal digits. A text counts as UTF-8. */
+export type Sha256 = (data: string | Uint8Array) => string;
 
 /** `input` is a decoded value. The checksum is stored, so its rules must not change. */
 export function inputChecksum(name: string, input: unknown): number {
@@ -39,6 +43,31 @@ export function inputChecksum(name: string, input: unknown): number {
   for (const object of innermostFirst(input)) sums.set(object, sumOf(object));
   writer.reset().text(name);
   return crc32c(write(input).view());
+}
+
+/** Like {@link inputChecksum}, for an encoded input, and wide enough that different inputs never agree. Its rules must not change either. */
+export function inputDigest(encoded: Uint8Array, sha256: Sha256): string {
+  const input = readValue(new ByteReader(encoded));
+  const digests = new Map<object, string>();
+  let ofCycle: string | undefined;
+  const textOf = (value: unknown): string => {
+    // Only the encoding tells where a cycle leads.
+    if (isObject(value)) return digests.get(value) ?? (ofCycle ??= sha256(encoded));
+    return `${typeof value} ${Object.is(value, -0) ? "-0" : String(value)}`;
+  };
+  const partsOf = (object: object, kind: string): string[] => {
+    if (isLeaf(object)) return [object instanceof Uint8Array ? sha256(object) : textOf(object.getTime())];
+    const { keys, values } = contentsOf(object);
+    const parts = values.flatMap((value, at) =>
+      value === undefined && kind === "Object" ? [] : JSON.stringify([textOf(keys?.[at]), textOf(value)]),
+    );
+    return kind === "Array" ? parts : parts.sort();
+  };
+  for (const object of innermostFirst(input)) {
+    const kind = classOf(object);
+    digests.set(object, sha256(`${kind} ${partsOf(object, kind).join()}`));
+  }
+  return sha256(JSON.stringify(textOf(input)));
 }
 
 /** Each object of a value once, after its contents, unless they lead back to it. */

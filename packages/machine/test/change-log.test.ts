@@ -1,6 +1,7 @@
 /** The log of changes: a command's record does to any replica what the command does to plain objects. */
 
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { test } from "node:test";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { runInNewContext } from "node:vm";
@@ -46,7 +47,7 @@ function record(state: ChangeState, works: readonly Work[], options: Options = {
     nowMs: 1,
     firstIndex: 1,
     idLifetimeMs: outcomeLifetimeMs,
-    idPrefix: "a",
+    idSource: { batch: "a", path: "a/", headId: "a", sha256: (data) => hash("sha256", data) },
     ...limits,
     ...options,
   });

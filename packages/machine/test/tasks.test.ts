@@ -1,7 +1,9 @@
 /** Timers and effects in the log of changes: their arguments, their types, their order and their limits. */
 
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { test } from "node:test";
+import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { randomStream } from "@quorate/testkit/random";
 import {
@@ -19,15 +21,23 @@ import {
   decodeOutcomes,
   encodeChangeEntry,
   encodeCommand,
+  idOf,
   MachineRunner,
   outcomeLifetimeMs,
   readValue,
   type TaskStep,
+  TaskTable,
+  writeValue,
 } from "../src/index.ts";
 
 type State = { at: Date; list: number[]; last?: unknown };
 type Work = (context: SharedCommandContext, state: State) => unknown;
 type Options = Partial<ConstructorParameters<typeof ChangeBatch>[1]>;
+
+const idSource = {
+  ...{ batch: "a", path: "a/", headId: "a" },
+  sha256: (data: string | Uint8Array) => hash("sha256", data),
+};
 
 const newState = (): ChangeState => new ChangeState({ at: new Date(0), list: [] }, []);
 
@@ -48,7 +58,7 @@ function apply(state: ChangeState, requests: readonly (Work | TaskStep)[], optio
 
 function batchOf(state: ChangeState, code: MachineVersion, options: Options = {}): ChangeBatch {
   return new ChangeBatch(state, {
-    ...{ code, newFields: [], ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idPrefix: "a" },
+    ...{ code, newFields: [], ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idSource },
     ...{ idLifetimeMs: outcomeLifetimeMs, isFull: false, roomBytes: 2 ** 30, spareBytes: 0, ...options },
   });
 }
@@ -190,9 +200,132 @@ test("the end of an expired claim leaves the next one alone", () => {
   apply(state, [({ emit }) => emit("mail")]);
   const claim = { kind: "claim", name: "mail" } as const;
   for (const nowMs of [1, 30_000, 30_001]) apply(state, [claim, claim], { nowMs });
-  apply(state, [{ kind: "release", key: "effect/a-1-0", attempts: 1, failure: "late" }], { nowMs: 30_002 });
-  const { attempts, dueMs, failure } = state.tasks.get("effect/a-1-0") ?? {};
+  const key = state.tasks.list()[0]?.key ?? "";
+  apply(state, [{ kind: "release", key, attempts: 1, failure: "late" }], { nowMs: 30_002 });
+  const { attempts, dueMs, failure } = state.tasks.get(key) ?? {};
   assert.deepEqual([attempts, dueMs, failure], [2, 60_001, "its replica has not reported an outcome"]);
+});
+
+/** A machine with the timer `t`, which runs `work`, and sets itself again. `fire` returns the IDs of the new effects. */
+function renewals(batch = "set", options: Options = {}) {
+  let batches = 0;
+  const fire = (state: ChangeState, work: Work, source: Partial<typeof idSource> = {}): string[] => {
+    const before = new Set(state.tasks.list().map(({ key }) => key));
+    const code = defineMachine({
+      initial: newState().value as State,
+      commands: {
+        push(value, _: number, context) {
+          set("t", 0, context.nowMs)(context, value);
+          return work(context, value);
+        },
+      },
+    });
+    // Each firing has another batch, index and time, as after a restore.
+    const next = batchOf(state, code, {
+      ...{ nowMs: ++batches * 1e7, firstIndex: 10 * batches },
+      idSource: { ...idSource, batch: `fire ${batches}`, ...source },
+    });
+    next.add({ kind: "fire" });
+    commit(state, next);
+    return state.tasks.list().flatMap((task) => (before.has(task.key) ? [] : idOf(task)));
+  };
+  const backup = newState();
+  apply(backup, [set("t", 0)], { idSource: { ...idSource, batch }, ...options });
+  return { backup, fire };
+}
+
+const charge: Work = ({ emit }) => emit("charge", "ada");
+const fail: Work = () => assert.fail("not now");
+
+test("a chain of timers repeats its effects' IDs after a restore, also after failures, and no ID within the chain", () => {
+  const { backup, fire } = renewals();
+  const twice: Work = (...args) => [charge(...args), charge(...args)];
+  const [first, second] = [restored(backup), restored(backup)];
+  const ids = [twice, twice, twice].flatMap((work) => fire(first, work));
+  assert.equal(new Set(ids).size, 6);
+  for (const id of ids) assert.match(id, /^[0-9a-f]{32}$/);
+  // A migration gives the head another ID.
+  const again = [fail, twice, fail, fail, twice, twice].flatMap((work) =>
+    fire(second, work, { headId: "b" }),
+  );
+  assert.deepEqual(again, ids);
+  // Providers have these keys, so a later release must derive the same.
+  assert.equal(ids[2], "ca696bf72fbcfc053315959dbbcbe543");
+});
+
+test("an effect of a timer keeps its ID exactly if its name and input are equal", () => {
+  const { backup, fire } = renewals();
+  const idFor = (input: unknown, name = "charge") =>
+    fire(restored(backup), ({ emit }) => emit(name, input))[0];
+  const shared = { cents: 1 };
+  assert.equal(
+    idFor({ a: shared, b: shared, tags: new Set([1, 2]), none: undefined }),
+    idFor({ tags: new Set([2, 1]), b: { cents: 1 }, a: { cents: 1 } }),
+  );
+  const cycle = (isToRoot: boolean) => {
+    const root = { child: { next: {} } };
+    root.child.next = isToRoot ? root : root.child;
+    return root;
+  };
+  const inputs = [
+    ...[
+      undefined,
+      null,
+      0,
+      -0,
+      1,
+      1n,
+      "1",
+      "\ud800",
+      "\ud801",
+      {},
+      [],
+      [undefined],
+      [1, 2],
+      [2, 1],
+      [[1], 2],
+    ],
+    ...[
+      { a: 1, b: 2 },
+      { a: 2, b: 1 },
+      new Map([["a", 1]]),
+      { a: 1 },
+      new Set([1]),
+      [1],
+      new Date(1),
+      new Date(2),
+    ],
+    ...[Uint8Array.of(1), Uint8Array.of(2), cycle(true), cycle(false)],
+  ];
+  assert.equal(new Set([...inputs.map((input) => idFor(input)), idFor(1, "refund")]).size, inputs.length + 1);
+  const afterAnother = fire(restored(backup), ({ emit }) => [emit("charge", "bob"), emit("charge", "ada")]);
+  assert.equal(afterAnother[1], idFor("ada"));
+});
+
+test("a timer that is set anew at the same index, or copied to another machine, gives other IDs", () => {
+  const [{ backup, fire }, anew] = [renewals(), renewals("after the restore")];
+  const ids = [
+    ...fire(restored(backup), charge),
+    ...fire(restored(backup), charge, { path: "b/" }),
+    ...fire(anew.backup, charge),
+  ];
+  assert.equal(new Set(ids).size, 3);
+});
+
+test("a timer without a seed, as 0.8.0 stores it, keeps its effects' IDs too", () => {
+  const { fire } = renewals();
+  const input = writeValue(new ByteWriter(), "", 0).copy();
+  const idsOf = (fields: object, works: readonly Work[], headId = "a") => {
+    const timer = { key: "timer/t", name: "push", input, index: 1, dueMs: 5, attempts: 0, failure: null };
+    const state = new ChangeState(newState().value, [], { tasks: new TaskTable([{ ...timer, ...fields }]) });
+    return works.flatMap((work) => fire(state, work, { headId }));
+  };
+  const failed = { attempts: 1, failure: "no" };
+  const [ids, ofFailed] = [idsOf({}, [charge, charge]), idsOf(failed, [charge, charge])];
+  assert.deepEqual(idsOf({}, [fail, fail, charge, charge], "b"), ids);
+  assert.deepEqual(idsOf({ ...failed, attempts: 2, dueMs: 9 }, [fail, charge, charge]), ofFailed);
+  const others = [idsOf({ dueMs: 6 }, [charge]), idsOf({ index: 2 }, [charge]), idsOf(failed, [charge], "b")];
+  assert.equal(new Set([ids, ofFailed, ...others].flat()).size, 7);
 });
 
 test("a machine that every member runs rejects timers and effects", () => {

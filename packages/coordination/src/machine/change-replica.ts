@@ -2,6 +2,7 @@
  * A replica's state in the present format: the log of changes, with this replica's code, memory and clock for IDs.
  */
 
+import { hash } from "node:crypto";
 import type { Compare } from "@quorate/etcd-api";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
@@ -79,6 +80,8 @@ const largeCommandBytes = 64 * 1024;
 const ageSlackMs = 2 * probeEveryMs;
 /** An idle machine forgets its IDs this much later than a busy one. */
 const idleExpiryMs = 60_000;
+
+const sha256 = (data: string | Uint8Array): string => hash("sha256", data);
 
 /** A checkpoint and the entries after it, for a replica that has the machine's definition. Its methods throw ClientError `machine-stopped`. */
 export class ChangeReplica {
@@ -265,7 +268,7 @@ export class ChangeReplica {
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
       idLifetimeMs: lifetimeOf(context.idRetentionMs),
       // A restore can repeat an index, but not the serial number of an attempt.
-      idPrefix: `${context.keys.id}.${serial}`,
+      idSource: { batch: `${context.keys.id} ${serial}`, path: context.prefix, headId: this.head.id, sha256 },
       isFull: this.head.checkpoint.stateBytes > stateBytesMax,
       ...context.memory,
       isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),

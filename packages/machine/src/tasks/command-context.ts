@@ -8,6 +8,7 @@ import type { SharedCommandContext } from "../define-machine.ts";
 import type { Transaction } from "../transaction.ts";
 import { Encoder } from "../value-codec.ts";
 import { type Task, taskHeapBytes, taskKey } from "./task.ts";
+import type { TaskIds } from "./task-ids.ts";
 
 const inputBytesMax = 1024 * 1024;
 /** A hundred years. */
@@ -40,8 +41,7 @@ export type TaskScope = Pick<SharedCommandContext, "index" | "nowMs"> & {
   readonly transaction: Transaction;
   /** The commands that a timer may name. */
   readonly commands: object;
-  /** No other batch's IDs begin with it. */
-  readonly idPrefix: string;
+  readonly ids: TaskIds;
   /** Gets the timers that the command sets or clears and the effects that it emits, by key. */
   readonly changes: Map<string, Task | null>;
   /** Gets the memory of the tasks so far, and throws to end a command that has too many. */
@@ -50,15 +50,15 @@ export type TaskScope = Pick<SharedCommandContext, "index" | "nowMs"> & {
 
 /** The context of one run of a command in the log of changes. Its functions throw TypeError or RangeError for a bad argument. */
 export function contextWithTasks(scope: TaskScope): SharedCommandContext {
-  const { index, nowMs, transaction, commands, changes } = scope;
-  let [heapBytes, effects] = [0, 0];
+  const { index, nowMs, transaction, commands, changes, ids } = scope;
+  let heapBytes = 0;
   const put = (key: string, task: Task | null): void => {
     if (!transaction.isRunning)
       throw new TypeError("setTimer, clearTimer and emit work only until their command returns");
     scope.checkMemory((heapBytes += taskHeapBytes(task)));
     changes.set(key, task);
   };
-  const add = (key: string, name: string, value: unknown, afterMs: number): void => {
+  const encode = (name: string, value: unknown): ByteWriter => {
     const writer = new ByteWriter();
     if (
       !new Encoder(writer, [[`the input of ${name}`, value]], transaction.presentRules).writeAll(
@@ -66,8 +66,10 @@ export function contextWithTasks(scope: TaskScope): SharedCommandContext {
       )
     )
       throw new RangeError(`the input of ${name} exceeds 1 MiB; keep the data in the state, and pass a key`);
-    put(key, { key, name, input: writer.copy(), index, dueMs: nowMs + afterMs, attempts: 0, failure: null });
+    return writer;
   };
+  const add = (key: string, name: string, input: Uint8Array, afterMs: number): void =>
+    put(key, { key, name, input, index, dueMs: nowMs + afterMs, attempts: 0, failure: null });
   const setTimer: SharedCommandContext["setTimer"] = (key, timer) => {
     const { afterMs, command, input, ...others } = { ...timer };
     const [unknown] = Object.keys(others);
@@ -81,17 +83,16 @@ export function contextWithTasks(scope: TaskScope): SharedCommandContext {
       throw new TypeError(
         `a timer's command must be one of ${Object.keys(commands).join(", ")}, not ${command}`,
       );
-    add(taskKey("timer", checkText("a timer's key", key)), command, input, Math.max(0, Math.ceil(afterMs)));
+    checkText("a timer's key", key);
+    const seeded = encode(command, input).raw(ids.ofTimer(key, command)).copy();
+    add(taskKey("timer", key), command, seeded, Math.max(0, Math.ceil(afterMs)));
   };
   const clearTimer: SharedCommandContext["clearTimer"] = (key) =>
     put(taskKey("timer", checkText("a timer's key", key)), null);
-  const emit: SharedCommandContext["emit"] = (name, input) =>
-    add(
-      taskKey("effect", `${scope.idPrefix}-${index}-${effects++}`),
-      checkText("an effect's name", name),
-      input,
-      0,
-    );
+  const emit: SharedCommandContext["emit"] = (name, input) => {
+    const encoded = encode(checkText("an effect's name", name), input).copy();
+    add(taskKey("effect", ids.ofEffect(name, encoded)), name, encoded, 0);
+  };
   return Object.defineProperties(
     { index, nowMs },
     { setTimer: { value: setTimer }, clearTimer: { value: clearTimer }, emit: { value: emit } },
