@@ -29,6 +29,7 @@ import { contextWithTasks } from "./tasks/command-context.ts";
 import { idOf, type Task, taskBytes, taskHeapBytes } from "./tasks/task.ts";
 import { TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 import { type IdSource, TaskIds, withSeed } from "./tasks/task-ids.ts";
+import { withoutProxies } from "./thrown-value.ts";
 import { draftOf, queryDraft, Transaction } from "./transaction.ts";
 import { Encoder, isPrimitive, readValue, writePrimitive } from "./value-codec.ts";
 import { type Draft, withClasses } from "./view.ts";
@@ -218,10 +219,8 @@ export class ChangeBatch {
         ),
       );
       if (isOverrun) return "many-changes";
-      const outcome = new ByteWriter().flag(true);
-      if (isPrimitive(result)) writePrimitive(outcome, result);
-      else new Encoder(outcome, [["the result", result]], transaction.rules).writeAll(resultBytesMax);
-      if (outcome.length > resultBytesMax) return "large-result";
+      const outcome = (timer === null ? encodeResult : encodeTimerResult)(result, transaction);
+      if (outcome === null) return "large-result";
       const tasksBytes = this.tasks.growthOf(tasks, taskBytes);
       const record =
         tasksBytes > changesBytesMax ? null : recordChanges(transaction, changesBytesMax - tasksBytes);
@@ -234,13 +233,14 @@ export class ChangeBatch {
       this.heapBytes += grown > 0 ? record.heapBytes : grown;
       if (isNear) this.freedBytes -= Math.min(0, grown + tasksBytes);
       this.unsettled = record;
-      return { outcome: outcome.view(), changes: record.bytes };
+      return { outcome, changes: record.bytes };
     } catch (thrown) {
       if (isOverrun) return "many-changes";
-      this.thrown.set(this.commands.length, thrown);
-      const error = logError(thrown, transaction.rules);
+      const cause = withoutProxies(thrown, transaction.rules);
+      this.thrown.set(this.commands.length, cause);
+      const error = logError(cause, transaction.rules);
       return {
-        outcome: encodeOutcomes([{ kind: "threw", message: messageOf(thrown), error }]),
+        outcome: encodeOutcomes([{ kind: "threw", message: messageOf(cause), error }]),
         changes: null,
       };
     } finally {
@@ -269,6 +269,23 @@ function fill(draft: Draft, fields: readonly Field[]): ChangeRecord | null {
     return recordChanges(transaction, Number.POSITIVE_INFINITY);
   } finally {
     transaction.close();
+  }
+}
+
+/** Returns null for a result that is too large. @throws UnsupportedValueError */
+function encodeResult(result: unknown, { rules }: Transaction): Uint8Array | null {
+  const outcome = new ByteWriter().flag(true);
+  if (isPrimitive(result)) writePrimitive(outcome, result);
+  else new Encoder(outcome, [["the result", result]], rules).writeAll(resultBytesMax);
+  return outcome.length > resultBytesMax ? null : outcome.view();
+}
+
+/** Nobody waits for the result of a timer's command, so one that cannot be logged becomes undefined. */
+function encodeTimerResult(result: unknown, transaction: Transaction): Uint8Array | null {
+  try {
+    return encodeResult(result, transaction) ?? encodeResult(undefined, transaction);
+  } catch {
+    return encodeResult(undefined, transaction);
   }
 }
 

@@ -21,7 +21,7 @@ import {
 } from "./define-machine.ts";
 import { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
-import { logError } from "./logged-error.ts";
+import { type LoggedError, logError } from "./logged-error.ts";
 import {
   decodeEntry,
   encodeEntry,
@@ -313,6 +313,13 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     const { commands, version } = this.activeCode();
     if (!Object.hasOwn(commands, name)) return { kind: "unknown", version };
     let isFull = false;
+    let logged: { readonly message: string; readonly error?: LoggedError } = { message: "" };
+    // The ledger must be the same in every release, so it gets no part of the state that the error holds.
+    const onThrow = (thrown: unknown): void => {
+      const message = messageOf(thrown);
+      // Migration: an entry before the first mark has no `error`.
+      logged = checksum === undefined ? { message } : { message, error: logError(thrown, {}) };
+    };
     try {
       const value = runCommand(
         this.state.value,
@@ -323,14 +330,13 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
           if (isFull || needingTime.has(context)) throw new Error("the command is undone");
         },
         checksum,
+        onThrow,
       );
       return { kind: "returned", value };
     } catch (cause) {
       if (needingTime.has(context)) return { kind: "rejected", reason: "needs-time" };
       if (isFull) return { kind: "rejected", reason: "full" };
-      const outcome = { kind: "threw", message: messageOf(cause), cause } as const;
-      // Migration: an entry before the first mark must give the same ledger in every release.
-      return checksum === undefined ? outcome : { ...outcome, error: logError(cause, {}) };
+      return { kind: "threw", ...logged, cause };
     }
   }
 

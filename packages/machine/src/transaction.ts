@@ -11,6 +11,7 @@ import { type BeforeChange, Change, ChangeKind, performChange } from "./change.t
 import type { EffectChecksum } from "./effect-checksum.ts";
 import type { Changes } from "./growth.ts";
 import { ArrayOverlay, type KeyedOverlay } from "./overlay.ts";
+import { withoutProxies } from "./thrown-value.ts";
 import {
   type Contents,
   type CopyRules,
@@ -26,13 +27,17 @@ import {
 } from "./value-codec.ts";
 import { type Draft, Journal, type View } from "./view.ts";
 
-/** Runs a command, changes the state, and returns a copy of the result. If the command or `check` throws, the state is unchanged. */
+/**
+ * Runs a command, changes the state, and returns a copy of the result. If the command or `check` throws, the state is unchanged.
+ * `onThrow` gets what was thrown before any parts of the state in it are replaced by copies.
+ */
 export function runCommand<Result>(
   state: object,
   command: (state: never) => Result,
   beforeChange: BeforeChange,
   check?: (changes: Changes) => void,
   checksum?: EffectChecksum,
+  onThrow?: (thrown: unknown) => void,
 ): Result {
   const transaction = new Transaction(draftOf(state), check !== undefined);
   if (checksum !== undefined) transaction.trackOrigins();
@@ -58,6 +63,9 @@ export function runCommand<Result>(
       performChange(view.target, kind, key, value);
     }
     return result;
+  } catch (thrown) {
+    onThrow?.(thrown);
+    throw withoutProxies(thrown, transaction.rules);
   } finally {
     transaction.close();
   }
@@ -73,6 +81,8 @@ export function queryDraft<Result>(draft: Draft, query: (state: never) => Result
   const transaction = new Transaction(draft, false);
   try {
     return copyValue("the result", transaction.run(query), transaction.rules);
+  } catch (thrown) {
+    throw withoutProxies(thrown, transaction.rules);
   } finally {
     transaction.close();
   }

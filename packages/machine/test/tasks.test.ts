@@ -328,6 +328,14 @@ test("a timer without a seed, as 0.8.0 stores it, keeps its effects' IDs too", (
   assert.equal(new Set([ids, ofFailed, ...others].flat()).size, 7);
 });
 
+test("a timer's command takes effect although its result is too large or is not plain data", () => {
+  for (const result of ["x".repeat(2 ** 21), new Map([[1, "x".repeat(2 ** 21)]]), () => 1, new URL("a:b")]) {
+    const { backup, fire } = renewals();
+    const ids = fire(backup, (context, value) => (value.list.push(1), charge(context, value), result));
+    assert.deepEqual([ids.length, (backup.value as State).list, backup.tasks.failing.size], [1, [1], 0]);
+  }
+});
+
 test("a machine that every member runs rejects timers and effects", () => {
   const runner = new MachineRunner(
     defineMachine({
