@@ -12,7 +12,7 @@ export type Task = {
   readonly key: string;
   /** Of the timer's command, or of the effect's handler. */
   readonly name: string;
-  /** From `writeValue`. A timer's seed follows; see `task-ids.ts`. */
+  /** From `writeValue`. */
   readonly input: Uint8Array;
   /** That of the command that has left the task. */
   readonly index: number;
