@@ -11,8 +11,9 @@ import type { ChangeReplica } from "./change-replica.ts";
 import type { InputReplica } from "./input-replica.ts";
 import type { LocalState } from "./log-follower.ts";
 import type { MachineContext } from "./machine-context.ts";
-import { type ChangeHead, endOf, entryName, machineKeys, positionPrefix } from "./machine-layout.ts";
+import { type ChangeHead, endOf, entryName, machineKeys } from "./machine-layout.ts";
 import { writeCheckpoint } from "./stored-chunks.ts";
+import { trimLog } from "./trim-log.ts";
 
 /** What a write needs besides the head and the tip, and what ends it early. */
 export type WriteLimits = { readonly guards: readonly Compare[]; readonly signal?: AbortSignal | undefined };
@@ -56,22 +57,10 @@ export class HeadWriter {
   }
 
   /** Stores the present state, and deletes the entries that it has. Commands continue meanwhile. */
-  async trim({ head, headGuard, log, misfit }: ChangeReplica): Promise<boolean> {
-    const { keys, prefix, code } = this.context;
-    const { tip, position, nowMs, totals } = log;
-    // A restored store may have the same head, but not this entry.
-    const guards = [headGuard, compare.exists(prefix + machineKeys.log + tip)];
-    const rest = await writeCheckpoint(keys, log.state.checkpoint(), {
-      present: head.checkpoint.id,
-      guards,
-    });
-    if (rest === null) return false;
+  trim({ head, headGuard, log, misfit }: ChangeReplica): Promise<boolean> {
+    const { keys, code } = this.context;
     const identity = misfit === null ? code.identity : head.identity;
-    const next: ChangeHead = { ...head, identity, checkpoint: { ...rest.checkpoint, tip, nowMs, totals } };
-    const trims = [machineKeys.log, machineKeys.parts].map((kind) =>
-      op.delete({ from: prefix + kind, to: prefix + kind + positionPrefix(position + 1) }),
-    );
-    return keys.write(rest.guards, ...rest.operations, ...trims, this.putHead(next));
+    return trimLog(keys, log, { ...head, identity }, headGuard);
   }
 
   /** Notes the newest version that has the state's shape, for code that has dropped the earlier ones. */
