@@ -40,6 +40,9 @@ export type LedgerRow = {
 /** The IDs of one lifetime, from `oldest` on, by age. A Map finds its first entry slowly after many deletions. */
 type IdQueue = { rows: LedgerRow[]; oldest: number };
 
+/** Some IDs of a ledger: their number, their size with their outcomes, and an estimate of their memory. */
+export type IdUsage = { readonly count: number; readonly bytes: number; readonly heapBytes: number };
+
 const RowKind = { id: 0, batch: 1, lastingId: 2 } as const;
 
 /** Keeps a machine's clock, and the outcomes by which a repeated command is recognized. */
@@ -86,6 +89,11 @@ export class CommandLedger {
   /** An estimate of the memory for the IDs and their outcomes. */
   get heapBytes(): number {
     return this.bytes + this.batchBytes + (this.ids.size + this.batches.size) * rowHeapBytes;
+  }
+
+  /** Of all IDs. */
+  get idUsage(): IdUsage {
+    return usageOf(this.ids.size, this.bytes);
   }
 
   /** Whether {@link advance} to this time would forget an ID. */
@@ -201,6 +209,11 @@ function isExpired(row: LedgerRow, nowMs: number): boolean {
 
 function sizeOf({ key, outcome }: LedgerRow): number {
   return key.length + outcome.length + rowOverheadBytes;
+}
+
+/** Of so many rows with this size together. */
+export function usageOf(count: number, bytes: number): IdUsage {
+  return { count, bytes, heapBytes: bytes + count * rowHeapBytes };
 }
 
 function* encodeRows(
