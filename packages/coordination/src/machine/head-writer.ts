@@ -113,6 +113,7 @@ export class HeadWriter {
       tip,
       nowMs,
       totals: { logBytes: 0, heapBytes: 0, freedBytes: 0 },
+      idBytes: state?.ledger.idUsage.bytes ?? 0,
     };
     const head: ChangeHead = {
       format: 2,

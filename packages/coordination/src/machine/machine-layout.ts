@@ -28,6 +28,9 @@
 /** A state that is larger at a checkpoint may no longer grow. */
 export const stateBytesMax = 64 * 1024 * 1024;
 
+/** The limit of a machine's IDs and their outcomes, unless a replica's memory sets a lower one. It is that of `command-ledger.ts`. */
+export const idBytesMax = 64 * 1024 * 1024;
+
 /** A timer or an effect is overdue if it has been due for this long. */
 export const overdueMs = 10_000;
 
@@ -86,6 +89,8 @@ export type ChangeHead = CommonHead & {
     readonly tip: string;
     readonly nowMs: number;
     readonly totals: LogTotals;
+    /** The size of the IDs and their outcomes. Release 0.8.0 writes none. */
+    readonly idBytes?: number;
   };
 };
 
@@ -118,6 +123,9 @@ export type TaskReport = Readonly<
   }[];
 };
 
+/** The size of a machine's IDs and their outcomes, and the limit that applies to it. */
+export type IdReport = { readonly bytes: number; readonly bytesMax: number };
+
 /** What a running replica reports. */
 export type ReplicaRecord = {
   /** The `coordination.replica` of its client. */
@@ -131,6 +139,8 @@ export type ReplicaRecord = {
   readonly effects?: readonly string[];
   /** Only the newest replica reports this, and only if some task is overdue or has failed. */
   readonly tasks?: TaskReport;
+  /** Missing until the numbers have differed from the checkpoint's. */
+  readonly ids?: IdReport;
   /** Why it does not serve the machine; null while it does. */
   readonly stopped: string | null;
   readonly stopCause: StopCause | null;
@@ -176,6 +186,12 @@ export function positionAt(
 /** How many entries a head's checkpoint contains. */
 export function checkpointPosition(head: MachineHead): number {
   return head.format === 1 ? head.checkpoint.batches : positionOf(head.checkpoint.tip);
+}
+
+/** The IDs at a head's checkpoint. Without their own number, it counts all that is not the state. */
+export function checkpointIds({ checkpoint }: MachineHead): IdReport {
+  const { bytes, stateBytes, idBytes }: Checkpoint & { readonly idBytes?: number } = checkpoint;
+  return { bytes: Number.isInteger(idBytes) ? Number(idBytes) : bytes - stateBytes, bytesMax: idBytesMax };
 }
 
 /** The version of the latest `migrate` that the state has passed, or a later one before the next. */
@@ -232,6 +248,7 @@ export function readReplicaRecord(text: string): ReplicaRecord | null {
     [record.version, record.migratesTo, record.wallMs].every(Number.isInteger) &&
     Object.values(record.commands ?? [null]).every(Array.isArray) &&
     Array.isArray(record.effects ?? []) &&
+    (record.ids === undefined || [record.ids?.bytes, record.ids?.bytesMax].every(Number.isInteger)) &&
     (record.tasks === undefined || isTaskReport(record.tasks));
   return isValid ? (record as ReplicaRecord) : null;
 }

@@ -22,11 +22,12 @@ export async function trimLog(
 ): Promise<boolean> {
   const { prefix } = keys;
   const { tip, position, nowMs, totals } = log;
+  const idBytes = log.state.ledger.idUsage.bytes;
   // A restored store may have the same head, but not this entry.
   const guards = [headGuard, compare.exists(prefix + machineKeys.log + tip)];
   const rest = await writeCheckpoint(keys, log.state.checkpoint(), { present: head.checkpoint.id, guards });
   if (rest === null) return false;
-  const next: ChangeHead = { ...head, checkpoint: { ...rest.checkpoint, tip, nowMs, totals } };
+  const next: ChangeHead = { ...head, checkpoint: { ...rest.checkpoint, tip, nowMs, totals, idBytes } };
   const trims = [machineKeys.log, machineKeys.parts].map((kind) =>
     op.delete({ from: prefix + kind, to: prefix + kind + positionPrefix(position + 1) }),
   );
