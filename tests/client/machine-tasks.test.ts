@@ -32,6 +32,19 @@ function alarms(by = "a", rings: (key: string) => void = () => undefined) {
       send(_, mails: string[], { emit }: Context) {
         for (const mail of mails) emit(mail === "sms" ? "sms" : "mail", mail);
       },
+      ringAndSend(_, key: string, { emit }: Context) {
+        rings(key);
+        emit("mail", key);
+      },
+      /** Sets timers whose due times are a step apart. */
+      pile(_, [name, count, dueMs, stepMs]: [string, number, number, number], { setTimer, nowMs }) {
+        for (let at = 0; at < count; at++)
+          setTimer(`${name}${at}`, {
+            afterMs: dueMs + at * stepMs - nowMs,
+            command: "ringAndSend",
+            input: `${name}${at}`,
+          });
+      },
       fail(_, __: undefined, { setTimer, clearTimer, emit }: Context) {
         setTimer("undone", { afterMs: 0, command: "ring", input: "undone" });
         clearTimer("kept");
@@ -77,8 +90,20 @@ async function setUp(rig: Rig) {
     return machines[0] ?? assert.fail("no machine");
   };
   const untilDone = () => rig.until(async () => (await tools.readTasks()).length === 0);
+  /** Each run of a timer's command or of a handler, as the replica's name and the input. */
+  const runs = { timers: [] as string[], mails: [] as string[] };
+  const openNamed = (by: string, { isBroken = false, mailMs = 0 } = {}) => {
+    const note = (list: string[]) => (input: string) => {
+      list.push(`${by}:${input}`);
+      assert.ok(!isBroken, "broken");
+    };
+    const mail = (input: string) => pause(rig.clock, mailMs).then(() => note(runs.mails)(input));
+    return open({ effects: { mail } }, alarms(by, note(runs.timers)));
+  };
   return {
     open,
+    openNamed,
+    runs,
     errors,
     tools,
     status,
@@ -117,7 +142,7 @@ onSimulatedAndEtcd("timers and effects", { timeout: 60_000 }, (test) => {
 });
 
 simulatedTest(
-  "the newest replica fires a timer within a second, and an older one after a kill",
+  "the replica that has set a timer fires it within a second, and another one after a kill",
   async (rig) => {
     const { open, untilDone, operator, wait } = await setUp(rig);
     const old = await open({}, alarms("old"));
@@ -127,18 +152,116 @@ simulatedTest(
     await wait(59_000);
     assert.equal((await operator.range({ key: "a" })).revision, revision, "waiting writes nothing");
     await wait(1_500);
-    next.client.destroy();
+    old.client.destroy();
     await untilDone();
-    const rings = (await old.rung()).map(
+    const rings = (await next.rung()).map(
       ({ by, nowMs }, at) => [by, nowMs - startMs - 60_000 - 1_000 * at] as const,
     );
     assert.deepEqual(
       rings.map(([by]) => by),
-      ["new", "old"],
+      ["old", "new"],
     );
     for (const [, lateMs] of rings) assert.ok(lateMs >= 0 && lateMs < 1_000, `${lateMs} ms late`);
   },
 );
+
+simulatedTest("each replica runs the tasks that it has made, and timers keep their order", async (rig) => {
+  const { openNamed, runs, untilDone, wait } = await setUp(rig);
+  const replicas = { a: await openNamed("a"), b: await openNamed("b"), c: await openNamed("c") };
+  const dueMs = (await replicas.a.machine.propose("set", {})) + 5_000;
+  for (const [at, [name, { machine }]] of Object.entries(replicas).entries())
+    await machine.propose("pile", [name, 3, dueMs + at, 3]);
+  await wait(5_000);
+  await untilDone();
+  const expected = [0, 1, 2].flatMap((at) => ["a", "b", "c"].map((name) => `${name}:${name}${at}`));
+  assert.deepEqual([...new Set(runs.timers)], expected);
+  assert.deepEqual(runs.mails.toSorted(), expected.toSorted());
+});
+
+simulatedTest(
+  "a task's maker is known after a checkpoint, and the newest replica inherits from it",
+  async (rig) => {
+    const { open, openNamed, runs, status, untilDone, wait } = await setUp(rig);
+    const [maker, gone] = [await openNamed("maker"), await openNamed("gone")];
+    const withoutHandler = await open();
+    await maker.machine.propose("set", { kept: 9_000 });
+    await gone.machine.propose("set", { left: 9_500 });
+    await gone.client.close();
+    await maker.machine.propose("fill", 300_000);
+    await rig.until(async () => (await status()).logBatches === 0);
+    await openNamed("new");
+    await withoutHandler.machine.propose("send", ["mail"]);
+    await wait(9_000);
+    await untilDone();
+    assert.deepEqual(runs, { timers: ["maker:kept", "new:left"], mails: ["new:mail"] });
+  },
+);
+
+simulatedTest("retries reach the one healthy replica of three, whichever has made the task", async (rig) => {
+  const { openNamed, runs, tools, wait } = await setUp(rig);
+  await openNamed("healthy");
+  const broken = { a: await openNamed("a", { isBroken: true }), b: await openNamed("b", { isBroken: true }) };
+  for (const [name, { machine }] of Object.entries(broken)) {
+    await machine.propose("set", { [name]: 0 });
+    await machine.propose("send", [name]);
+  }
+  // The third attempt is due after 3 s.
+  await wait(4_000);
+  assert.deepEqual(await tools.readTasks(), []);
+  // The ring leads from one broken replica through the other, and from that one straight to the healthy one.
+  assert.equal(runs.mails.length, 5);
+  assert.deepEqual(new Set(runs.timers), new Set(runs.mails));
+  assert.equal(new Set(runs.mails).size, 5);
+});
+
+simulatedTest("the timers of replicas that have died are at most 2 s late", async (rig) => {
+  const { open, untilDone } = await setUp(rig);
+  const survivor = await open();
+  const doomed = [await open(), await open(), await open()];
+  const dues = new Map<string, number>();
+  for (const [at, { machine }] of [...doomed, ...doomed].entries())
+    dues.set(`${at}`, (await machine.propose("set", { [at]: 2_000 })) + 2_000);
+  for (const { client } of doomed) client.destroy();
+  await untilDone();
+  const rings = await survivor.rung();
+  assert.deepEqual(
+    rings.map(({ key }) => key),
+    [...dues.keys()],
+  );
+  for (const { key, nowMs } of rings) assert.ok(nowMs - Number(dues.get(key)) < 2_000, key);
+});
+
+simulatedTest("a late backlog stays with an owner that makes progress", async (rig) => {
+  const { openNamed, runs, untilDone, wait } = await setUp(rig);
+  const { machine } = await openNamed("owner", { mailMs: 200 });
+  await openNamed("idle");
+  await machine.propose("send", Array(320).fill("slow"));
+  await wait(4_000);
+  await untilDone();
+  assert.deepEqual(runs.mails, Array(320).fill("owner:slow"));
+});
+
+for (const maker of ["runs", "has left", "has died"] as const)
+  simulatedTest(`a backlog whose maker ${maker} costs nine replicas as few writes as three`, async (rig) => {
+    const { openNamed, runs, operator, wait } = await setUp(rig);
+    const count = 480;
+    const readRevision = async () => (await operator.range({ key: "a" })).revision;
+    const countWrites = async (added: number): Promise<number> => {
+      for (let at = 0; at < added; at++) await openNamed("other", { mailMs: 100 });
+      const { machine, client } = await openNamed("maker", { mailMs: 100 });
+      const goal = runs.mails.length + count;
+      await machine.propose("pile", [`${added}-`, count, (await machine.propose("set", {})) + 1_000, 0]);
+      if (maker === "has left") await client.close();
+      if (maker === "has died") client.destroy();
+      const before = await readRevision();
+      while (runs.mails.length < goal) await wait(100);
+      return ((await readRevision()) - before) / count;
+    };
+    const others = maker === "runs" ? [2, 5] : [3, 6];
+    const [three, nine] = [await countWrites(Number(others[0])), await countWrites(Number(others[1]))];
+    // An effect needs a claim and a removal, and an entry has 16 of those.
+    assert.ok(nine <= 1.25 * three && nine < 0.2, `${three} and ${nine} writes for each task`);
+  });
 
 simulatedTest("tasks survive a checkpoint, a migration and a time without replicas", async (rig) => {
   const { open, untilDone, status, endpoints, wait } = await setUp(rig);
@@ -245,7 +368,7 @@ simulatedTest("an effect keeps its ID through a failure, a timeout and a kill", 
   };
   const { machine } = await open({ effects: { mail } });
   const killed = await open({ effects: { mail } });
-  await machine.propose("send", ["a"]);
+  await killed.machine.propose("send", ["a"]);
   await wait(60_000);
   await untilDone();
   const id = calls[0]?.id ?? "";

@@ -27,7 +27,7 @@ import {
 } from "./machine-outcome.ts";
 import { contextWithTasks } from "./tasks/command-context.ts";
 import { idOf, type Task, taskBytes, taskHeapBytes } from "./tasks/task.ts";
-import { TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
+import { type TaskChoice, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 import { type IdSource, TaskIds, withSeed } from "./tasks/task-ids.ts";
 import { withoutProxies } from "./thrown-value.ts";
 import { draftOf, queryDraft, Transaction } from "./transaction.ts";
@@ -94,7 +94,7 @@ export class ChangeBatch {
   add(request: Uint8Array | TaskStep): EntryCommand {
     let command: EntryCommand;
     if ("kind" in request)
-      command = request.kind === "fire" ? this.fire() : housekeeping(this.tasks.take(request));
+      command = request.kind === "fire" ? this.fire(request.choose) : housekeeping(this.tasks.take(request));
     else command = request.length === 0 ? housekeeping() : this.decide(request);
     const { name, id, outcome, input, changes } = command;
     this.commandBytes += name.length + id.length + outcome.length + (input?.length ?? 0) + changes.length;
@@ -154,8 +154,8 @@ export class ChangeBatch {
   }
 
   /** Runs the command of the next timer that is due, and removes that timer with it. A failure's outcome names the timer. */
-  private fire(): EntryCommand {
-    const timer = this.tasks.nextTimer(this.options.code.commands);
+  private fire(choose: TaskChoice | undefined): EntryCommand {
+    const timer = this.tasks.nextTimer(this.options.code.commands, choose);
     if (timer === null) return housekeeping();
     const { name, input } = timer;
     const readInput = (): unknown => readValue(new ByteReader(input));

@@ -76,7 +76,7 @@ export class ChangeState {
       apply(changes);
       if (id !== "") ledger.record(id, check, new Uint8Array(outcome), entry.idLifetimeMs);
     }
-    if (entry.tasks.length > 0) this.tasks.apply(entry.tasks);
+    if (entry.tasks.length > 0) this.tasks.apply(entry);
     ledger.index = entry.firstIndex + entry.commands.length - 1;
     ledger.recordBatch(entry.proposer, entry.serial, new Uint8Array(entry.outcomes));
   }

@@ -19,6 +19,7 @@ import { machineKeys, type ReplicaRecord, readReplicaRecord, type TaskReport } f
 
 /** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
+  readonly id: string;
   readonly isSelf: boolean;
   readonly createRevision: number;
   readonly seenMs: number;
@@ -106,7 +107,8 @@ export class RunningReplicas {
         if (this.byKey.delete(key) && isSelf) this.publish();
       } else {
         const { createRevision } = keyValue;
-        this.byKey.set(key, { ...record, isSelf, createRevision, seenMs: coordinator.clock.now() });
+        const id = key.slice(prefix.length + machineKeys.replicas.length);
+        this.byKey.set(key, { ...record, id, isSelf, createRevision, seenMs: coordinator.clock.now() });
         // The writer cannot tell an old record from a slow clock, so it needs a new one.
         const isAhead = record.wallMs > this.writtenWallMs + clockSkewMsMax / 2;
         if (!isSelf && (isAhead || keyValue.version === 1)) this.publish();

@@ -30,6 +30,14 @@ export class DueQueue {
     }
   }
 
+  /** The earliest task of several queues. */
+  static firstOf(queues: Iterable<DueQueue>): Task | undefined {
+    let first: Place | undefined;
+    for (const { places } of queues)
+      if (places[0] !== undefined && (first === undefined || isBefore(places[0], first))) first = places[0];
+    return first?.task;
+  }
+
   get first(): Task | undefined {
     return this.places[0]?.task;
   }

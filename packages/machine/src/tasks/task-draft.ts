@@ -11,12 +11,15 @@ import { DueQueue } from "./due-queue.ts";
 import { claimMs, type Task, type TaskKind, taskBytes, taskHeapBytes } from "./task.ts";
 import type { TaskTable } from "./task-table.ts";
 
+/** The tasks that the proposer may take now, earliest first. An entry calls it once. Without one, the proposer takes any. */
+export type TaskChoice = () => Iterator<Task, void>;
+
 /** What a replica asks of the tasks, in place of a command. `attempts` identifies a claim. */
 export type TaskStep =
   /** Runs the command of the earliest timer that is due. */
-  | { readonly kind: "fire" }
+  | { readonly kind: "fire"; readonly choose?: TaskChoice }
   /** Claims the earliest effect of a name that is due. Its result is a {@link Claim}. */
-  | { readonly kind: "claim"; readonly name: string }
+  | { readonly kind: "claim"; readonly name: string; readonly choose?: TaskChoice }
   | { readonly kind: "remove"; readonly key: string }
   /** Ends a claim. Without a failure, the effect is due again at once. */
   | {
@@ -65,8 +68,8 @@ export class TaskDraft {
   }
 
   /** The next timer that is due, of those whose command is among `commands`. */
-  nextTimer(commands: object): Task | null {
-    return this.nextDue("timer", null, (name) => Object.hasOwn(commands, name));
+  nextTimer(commands: object, choose: TaskChoice | undefined): Task | null {
+    return this.nextDue("timer", null, (name) => Object.hasOwn(commands, name), choose);
   }
 
   /** Keeps a task for a later attempt. */
@@ -82,7 +85,7 @@ export class TaskDraft {
 
   /** Takes a step that runs no command. */
   take(step: Exclude<TaskStep, { kind: "fire" }>): Claim | undefined {
-    if (step.kind === "claim") return this.claim(step.name);
+    if (step.kind === "claim") return this.claim(step.name, step.choose);
     if (step.kind === "remove") return void this.put(step.key, null);
     const task = this.get(step.key);
     if (task?.attempts !== step.attempts) return undefined;
@@ -99,9 +102,9 @@ export class TaskDraft {
     return this.changed.has(key) ? (this.changed.get(key) ?? null) : this.table.get(key);
   }
 
-  private claim(name: string): Claim | undefined {
+  private claim(name: string, choose: TaskChoice | undefined): Claim | undefined {
     const { nowMs } = this;
-    const task = this.nextDue("effect", name, (other) => other === name);
+    const task = this.nextDue("effect", name, (other) => other === name, choose);
     if (task === null) return undefined;
     const attempts = task.attempts + 1;
     const failure = task.failure ?? (attempts > 1 ? "its replica has not reported an outcome" : null);
@@ -112,11 +115,20 @@ export class TaskDraft {
   }
 
   /** A task that this entry has changed waits for the next one. */
-  private nextDue(kind: TaskKind, search: string | null, isWanted: (name: string) => boolean): Task | null {
+  private nextDue(
+    kind: TaskKind,
+    search: string | null,
+    isWanted: (name: string) => boolean,
+    choose: TaskChoice | undefined,
+  ): Task | null {
     const tasks =
       this.searches.get(search) ??
+      choose?.() ??
       DueQueue.inOrder(
-        [...this.table.queuesOf(kind)].flatMap(([name, queue]) => (isWanted(name) ? queue : [])),
+        this.table
+          .queuesOf(kind)
+          .values()
+          .filter(({ first }) => first && isWanted(first.name)),
       );
     this.searches.set(search, tasks);
     for (let task = tasks.next().value; task && task.dueMs <= this.nowMs; task = tasks.next().value)

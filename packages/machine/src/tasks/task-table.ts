@@ -9,15 +9,21 @@
 
 import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
+import type { ChangeEntry } from "../change-entry.ts";
 import { DueQueue, type Place } from "./due-queue.ts";
-import { kindOf, type Task, type TaskKind } from "./task.ts";
+import { isOrdered, isRetry, kindOf, type Task, type TaskKind } from "./task.ts";
 
 const ChangeKind = { remove: 0, add: 1, defer: 2 } as const;
 
-/** The tasks by key, and by due time. Each name has a queue of its own, so tasks that nobody can run delay no others. */
+/**
+ * The tasks by key, and by due time. Each name has queues of its own, so tasks that nobody can run delay no others. Ordered tasks share
+ * one. The others are divided by `replicaId`, and into first attempts and retries, so that all tasks of a queue have one owner.
+ */
 export class TaskTable {
   /** The tasks that have a failure, by key. */
   readonly failing = new Map<string, Task>();
+  /** Called when a replica's entry takes the first task of a queue, and that task is due. */
+  readonly onTake = new Set<(task: Task, replicaId: string) => void>();
   private readonly places = new Map<string, Place>();
   private readonly queues = { timer: new Map<string, DueQueue>(), effect: new Map<string, DueQueue>() };
 
@@ -38,7 +44,7 @@ export class TaskTable {
     return Array.from(this.places.values(), ({ task }) => task);
   }
 
-  /** The queues that have tasks, by name. */
+  /** The queues that have tasks. */
   queuesOf(kind: TaskKind): ReadonlyMap<string, DueQueue> {
     return this.queues[kind];
   }
@@ -63,10 +69,15 @@ export class TaskTable {
   }
 
   /** Applies what {@link encode} has returned for the same table. @throws FormatError, and the table is then unusable */
-  apply(changes: Uint8Array): void {
+  apply({ tasks: changes, proposer, nowMs }: Pick<ChangeEntry, "tasks" | "proposer" | "nowMs">): void {
+    // A proposer's name is its replica's ID, a dot and a revision.
+    const [writer = ""] = proposer.split(".");
     for (const reader = new ByteReader(changes); reader.remaining > 0;) {
       const [kind, key] = [reader.u8(), reader.exactText()];
       if (kind > ChangeKind.defer) throw new FormatError(`a change of a task has the unknown kind ${kind}`);
+      const place = this.places.get(key);
+      if (place?.at === 0 && place.task.dueMs <= nowMs)
+        for (const listener of this.onTake) listener(place.task, writer);
       const before = this.remove(key);
       const base =
         kind === ChangeKind.add
@@ -75,14 +86,17 @@ export class TaskTable {
       if (base === null) throw new FormatError("a change refers to a task that the machine lacks");
       if (kind === ChangeKind.remove) continue;
       const [dueMs, attempts, failure] = [reader.varint(), reader.varint(), reader.exactText() || null];
-      this.add({ key, name: base.name, input: base.input, index: base.index, dueMs, attempts, failure });
+      const isNewWork = kind === ChangeKind.add || attempts > (before?.attempts ?? 0);
+      const replicaId = isNewWork ? writer : before?.replicaId;
+      const { name, input, index } = base;
+      this.add({ key, name, input, index, dueMs, attempts, failure, replicaId });
     }
   }
 
   private add(task: Task): void {
-    const queues = this.queues[kindOf(task)];
-    const queue = queues.get(task.name) ?? new DueQueue();
-    queues.set(task.name, queue);
+    const [queues, queueKey] = [this.queues[kindOf(task)], queueKeyOf(task)];
+    const queue = queues.get(queueKey) ?? new DueQueue();
+    queues.set(queueKey, queue);
     this.places.set(task.key, queue.add(task));
     if (task.failure !== null) this.failing.set(task.key, task);
   }
@@ -94,7 +108,11 @@ export class TaskTable {
     this.places.delete(key);
     this.failing.delete(key);
     queue.remove(place);
-    if (queue.first === undefined) this.queues[kindOf(task)].delete(task.name);
+    if (queue.first === undefined) this.queues[kindOf(task)].delete(queueKeyOf(task));
     return task;
   }
+}
+
+function queueKeyOf(task: Task): string {
+  return isOrdered(task) ? task.name : `${task.name}\0${task.replicaId ?? ""}\0${isRetry(task)}`;
 }

@@ -22,15 +22,17 @@ export type Task = {
   readonly attempts: number;
   /** Why the latest attempt that has ended has failed; null if none has. */
   readonly failure: string | null;
+  /** The replica that has made the task, or its latest attempt. The table adds it, and checkpoints of release 0.8.0 lack it. */
+  readonly replicaId?: string | undefined;
 };
 
 /** A claim keeps other replicas from an effect for this long, and its handler has the same time. */
 export const claimMs = 30_000;
 
 /** The row, its fields, and its places in the table and the queue. */
-const rowHeapBytes = objectHeapBytes.plain + objectHeapBytes.bytes + 240;
+const rowHeapBytes = objectHeapBytes.plain + objectHeapBytes.bytes + 280;
 /** In a checkpoint: the names of the fields, and the numbers. */
-const rowOverheadBytes = 80;
+const rowOverheadBytes = 100;
 
 export function taskKey(kind: TaskKind, id: string): string {
   return `${kind}/${id}`;
@@ -38,6 +40,16 @@ export function taskKey(kind: TaskKind, id: string): string {
 
 export function kindOf({ key }: Task): TaskKind {
   return key.startsWith("timer/") ? "timer" : "effect";
+}
+
+/** Whether the task has had an attempt. */
+export function isRetry({ attempts, failure }: Task): boolean {
+  return attempts > 0 || failure !== null;
+}
+
+/** Whether the task must wait for those that are due before it, whichever replica has made them. */
+export function isOrdered(task: Task): boolean {
+  return kindOf(task) === "timer" && !isRetry(task);
 }
 
 /** The key that `setTimer` has got, or the ID of an effect. */

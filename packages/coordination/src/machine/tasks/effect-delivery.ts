@@ -11,7 +11,9 @@ import { aborted, pause } from "@quorate/foundation";
 import { beginTrace } from "@quorate/foundation/operation-trace";
 import { ByteReader } from "@quorate/foundation/record-reader";
 import { type Claim, claimMs, idOf, messageOf, readValue, type Task, type TaskStep } from "@quorate/machine";
-import { machineTimeMs, type TaskDeps, untilDue } from "./due-wait.ts";
+import { untilDue } from "./due-wait.ts";
+import { isWaiting, machineTimeMs, type TaskDeps } from "./task-deps.ts";
+import { TaskShare } from "./task-share.ts";
 
 /** What the handler of an effect gets besides the input. */
 export type EffectContext = {
@@ -34,6 +36,7 @@ export class EffectDelivery {
   private readonly handler: EffectHandler;
   private readonly owner: WorkOwner;
   private readonly stopping: AbortSignal;
+  private readonly share: TaskShare;
   private readonly calls = new Set<AbortController>();
   /** The claims whose outcomes are not logged yet. */
   private claims = 0;
@@ -49,26 +52,20 @@ export class EffectDelivery {
     this.handler = handler;
     this.owner = owner;
     this.stopping = stopping;
+    this.share = new TaskShare(deps, "effect", (other) => other === name);
   }
 
   /** Resolves once `stopping` is aborted, and the calls have ended. Never rejects. */
   async run(): Promise<void> {
-    const { deps, name, calls, stopping } = this;
+    const { deps, share, calls, stopping } = this;
     const { context } = deps;
     const { clock, random } = context.coordinator;
-    for (let failures = 0; ;) {
-      const due = await untilDue(
-        deps,
-        "effect",
-        (other) => other === name && calls.size < callsMax,
-        stopping,
-      );
-      if (due === null) break;
-      const [queue] = due.queues;
-      const first = queue?.first;
-      const count = queue?.countDue(due.nowMs, callsMax - calls.size) ?? 0;
-      await Promise.all(Array.from({ length: count }, () => this.claim()));
-      failures = queue?.first === first ? failures + 1 : 0;
+    for (let failures = 0; await untilDue(deps, share, stopping, () => calls.size < callsMax);) {
+      // Calls that end together are replaced by one entry.
+      if (calls.size > 0) await context.keys.nextIteration().catch(() => undefined);
+      const effects = share.choose(callsMax - calls.size);
+      await Promise.all(effects.map(() => this.claim()));
+      failures = isWaiting(deps, effects[0]) ? failures + 1 : 0;
       if (failures > 0) await pause(clock, retryDelayMs(failures, random), stopping);
     }
     await context.until(() => this.claims === 0);
@@ -81,7 +78,8 @@ export class EffectDelivery {
 
   private async claim(): Promise<void> {
     const { proposer, context } = this.deps;
-    const outcome = await proposer.takeStep({ kind: "claim", name: this.name });
+    const choose = () => this.share.choose(callsMax).values();
+    const outcome = await proposer.takeStep({ kind: "claim", name: this.name, choose });
     if (outcome?.kind !== "returned" || outcome.value === undefined) return;
     this.claims++;
     void this.deliver(outcome.value as Claim).then(() => {

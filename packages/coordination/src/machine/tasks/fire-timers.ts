@@ -5,8 +5,10 @@
 import { retryDelayMs } from "@quorate/etcd-client/backoff";
 import { ClientError } from "@quorate/etcd-client/error";
 import { pause } from "@quorate/foundation";
-import { DueQueue, reviveError } from "@quorate/machine";
-import { type TaskDeps, untilDue } from "./due-wait.ts";
+import { reviveError } from "@quorate/machine";
+import { untilDue } from "./due-wait.ts";
+import { isWaiting, type TaskDeps, usableState } from "./task-deps.ts";
+import { TaskShare } from "./task-share.ts";
 
 /** So many timers at most are ahead of a command of the application. */
 const roundMax = 500;
@@ -15,24 +17,20 @@ const roundMax = 500;
 export async function fireTimers(deps: TaskDeps, stopping: AbortSignal): Promise<void> {
   const { context, proposer } = deps;
   const { clock, random } = context.coordinator;
+  const share = new TaskShare(deps, "timer", (name) =>
+    Object.hasOwn(usableState(deps)?.code.commands ?? {}, name),
+  );
+  const choose = () => share.choose(roundMax).values();
   const fire = async (): Promise<void> => {
-    const outcome = await proposer.takeStep({ kind: "fire" });
+    const outcome = await proposer.takeStep({ kind: "fire", choose });
     if (outcome?.kind !== "threw") return;
     const cause = "cause" in outcome ? outcome.cause : reviveError(outcome.message, outcome.error);
     context.report(new ClientError("command-failed", outcome.message, { cause }));
   };
-  for (let failures = 0; ;) {
-    const due = await untilDue(
-      deps,
-      "timer",
-      (name, { code }) => Object.hasOwn(code.commands, name),
-      stopping,
-    );
-    if (due === null) return;
-    const [first] = DueQueue.inOrder(due.queues);
-    const count = due.queues.reduce((sum, queue) => sum + queue.countDue(due.nowMs, roundMax - sum), 0);
-    await Promise.all(Array.from({ length: count }, fire));
-    failures = due.table.get(first?.key ?? "") === first ? failures + 1 : 0;
+  for (let failures = 0; await untilDue(deps, share, stopping);) {
+    const timers = share.choose(roundMax);
+    await Promise.all(timers.map(fire));
+    failures = isWaiting(deps, timers[0]) ? failures + 1 : 0;
     if (failures > 0) await pause(clock, retryDelayMs(failures, random), stopping);
   }
 }

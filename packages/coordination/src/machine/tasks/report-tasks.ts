@@ -5,7 +5,8 @@
 
 import { DueQueue, kindOf, type Task, type TaskTable } from "@quorate/machine";
 import { overdueMs, type TaskReport } from "../machine-layout.ts";
-import { canRun, machineTimeMs, type TaskDeps, usableState } from "./due-wait.ts";
+import { machineTimeMs, type TaskDeps, usableState } from "./task-deps.ts";
+import { canRun } from "./task-owners.ts";
 
 const everyMs = 1_000;
 const examplesMax = 3;

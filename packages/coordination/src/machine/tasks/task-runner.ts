@@ -3,10 +3,10 @@
  */
 
 import { onAbort } from "@quorate/etcd-client/abort";
-import type { TaskDeps } from "./due-wait.ts";
 import { EffectDelivery, type EffectHandler } from "./effect-delivery.ts";
 import { fireTimers } from "./fire-timers.ts";
 import { reportTasks } from "./report-tasks.ts";
+import type { TaskDeps } from "./task-deps.ts";
 
 /** Fires timers and delivers effects until the machine or its client is closed. A closing client lets running handlers end. */
 export class TaskRunner {

@@ -1,0 +1,143 @@
+/**
+ * The due tasks that this replica may take: its own, and those of an owner that makes no progress.
+ *
+ * An owner that has died, is paused, or whose handlers hang takes none of its due tasks. The next replica then takes them, until another
+ * replica takes one again. The others count that as progress, so a backlog has one writer however late it is. All this only spreads the work
+ * and saves writes: the log decides who gets a task, and replicas may disagree about its owner.
+ */
+
+import {
+  DueQueue,
+  isOrdered,
+  isRetry,
+  kindOf,
+  type Task,
+  type TaskKind,
+  type TaskTable,
+} from "@quorate/machine";
+import type { RunningReplica } from "../running-replicas.ts";
+import { machineTimeMs, type TaskDeps, usableState } from "./task-deps.ts";
+import { findOwnership, type Ownership } from "./task-owners.ts";
+
+/** The order of timers costs an entry at each change of their owner. Once they are this late, one replica fires those of several. */
+const lateMs = 1_000;
+
+/** The queues whose first tasks are due and may be taken, and how long it is until a queue may be. */
+type Survey = { readonly ordered: DueQueue[]; readonly others: DueQueue[]; readonly waitMs: number };
+
+/** Follows the owners' progress with a machine's timers, or with the effects of one name. */
+export class TaskShare {
+  private readonly deps: TaskDeps;
+  private readonly kind: TaskKind;
+  private readonly isWanted: (name: string) => boolean;
+  private table: TaskTable | null = null;
+  /** Since when each owner has had a due task without any progress, by the monotonic clock. */
+  private readonly stalls = new Map<string, number>();
+  private known = { serving: [] as readonly RunningReplica[], owners: new Map<string, Ownership>() };
+
+  constructor(deps: TaskDeps, kind: TaskKind, isWanted: (name: string) => boolean) {
+    this.deps = deps;
+    this.kind = kind;
+    this.isWanted = isWanted;
+  }
+
+  /** How long it is until this replica may take a task, if nothing changes. It is infinite without tasks. */
+  findWaitMs(): number {
+    return this.survey().waitMs;
+  }
+
+  /** The tasks that this replica may take now, earliest first, up to a limit. It reads at most twice as many. */
+  choose(limit: number): Task[] {
+    const { ordered, others } = this.survey();
+    const nowMs = machineTimeMs(this.deps);
+    const inOrder = this.cut(dueOf(ordered, nowMs, limit), nowMs);
+    const tasks = [...inOrder, ...dueOf(others, nowMs, limit)];
+    return tasks.sort((one, other) => one.dueMs - other.dueMs).slice(0, limit);
+  }
+
+  /** Ends a run of ordered timers, of which this replica may take the first, where another replica is to continue. */
+  private cut(timers: Iterable<Task>, nowMs: number): Task[] {
+    const run: Task[] = [];
+    for (const timer of timers) {
+      if (this.patienceLeftMs(timer) > 0 && nowMs - (run[0] ?? timer).dueMs < lateMs) return run;
+      run.push(timer);
+    }
+    // After a late takeover, the next owners may have died too, and there is no time to wait for each.
+    if (run[0] !== undefined && this.ownershipOf(run[0]).patienceMs > 0) return run;
+    return run.slice(0, run.findLastIndex((timer) => this.patienceLeftMs(timer) <= 0) + 1);
+  }
+
+  private survey(): Survey {
+    const { deps, stalls } = this;
+    this.follow(usableState(deps)?.tasks ?? null);
+    const [ordered, others]: [DueQueue[], DueQueue[]] = [[], []];
+    const queues = this.table?.queuesOf(this.kind);
+    if (queues === undefined || queues.size === 0) {
+      stalls.clear();
+      return { ordered, others, waitMs: Number.POSITIVE_INFINITY };
+    }
+    const nowMs = machineTimeMs(deps);
+    const waiting = new Set<string>();
+    let waitMs = Number.POSITIVE_INFINITY;
+    const mayTake = (task: Task): boolean => {
+      if (task.dueMs <= nowMs) {
+        const { ownerId } = this.ownershipOf(task);
+        waiting.add(ownerId);
+        if (!stalls.has(ownerId)) stalls.set(ownerId, deps.context.coordinator.clock.now());
+      }
+      const leftMs = task.dueMs > nowMs ? task.dueMs - nowMs : this.patienceLeftMs(task);
+      waitMs = Math.min(waitMs, leftMs);
+      return leftMs <= 0;
+    };
+    for (const queue of queues.values()) {
+      const { first } = queue;
+      if (first === undefined || !this.isWanted(first.name)) continue;
+      if (isOrdered(first)) ordered.push(queue);
+      else if (mayTake(first)) others.push(queue);
+    }
+    const next = DueQueue.firstOf(ordered);
+    const mayBegin = next !== undefined && mayTake(next);
+    // An owner's next timer may be behind another's.
+    if (next === undefined || next.dueMs > nowMs)
+      for (const ownerId of stalls.keys()) if (!waiting.has(ownerId)) stalls.delete(ownerId);
+    return { ordered: mayBegin ? ordered : [], others, waitMs };
+  }
+
+  private follow(table: TaskTable | null): void {
+    if (table === this.table) return;
+    this.table?.onTake.delete(this.noteTake);
+    table?.onTake.add(this.noteTake);
+    this.table = table;
+    this.stalls.clear();
+  }
+
+  private readonly noteTake = (task: Task, replicaId: string): void => {
+    const { stalls } = this;
+    if (stalls.size === 0 || replicaId === this.deps.context.keys.id) return;
+    if (kindOf(task) !== this.kind || !this.isWanted(task.name)) return;
+    stalls.delete(this.ownershipOf(task).ownerId);
+    stalls.delete(replicaId);
+  };
+
+  private patienceLeftMs(task: Task): number {
+    const { ownerId, patienceMs } = this.ownershipOf(task);
+    const sinceMs = this.stalls.get(ownerId);
+    if (patienceMs === 0 || sinceMs === undefined) return patienceMs;
+    return sinceMs + patienceMs - this.deps.context.coordinator.clock.now();
+  }
+
+  private ownershipOf(task: Task): Ownership {
+    const { replicas, context } = this.deps;
+    const { serving } = replicas;
+    if (serving !== this.known.serving) this.known = { serving, owners: new Map() };
+    const key = `${task.replicaId} ${isRetry(task)} ${task.name}`;
+    return this.known.owners.getOrInsertComputed(key, () => findOwnership(task, serving, context.keys.id));
+  }
+}
+
+function* dueOf(queues: readonly DueQueue[], nowMs: number, limit: number): Generator<Task, void, undefined> {
+  for (const task of DueQueue.inOrder(queues).take(limit)) {
+    if (task.dueMs > nowMs) return;
+    yield task;
+  }
+}
