@@ -3,7 +3,7 @@
  */
 
 import { ChangeLog, readEntries } from "@quorate/coordination/change-log";
-import { dropTasks } from "@quorate/coordination/drop-tasks";
+import { dropTasks } from "@quorate/coordination/task-edits";
 import { escapeName } from "@quorate/coordination/key-layout";
 import { MachineKeys } from "@quorate/coordination/machine-keys";
 import {
