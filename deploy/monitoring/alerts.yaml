@@ -333,7 +333,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The machine {{ $labels.machine }} has a failing {{ $labels.kind }}."
-          description: "`quorate machine list` shows the error. The task is tried at least once an hour, until it succeeds or `quorate machine drop-task` removes it."
+          description: "`quorate machine list` shows the error. The task is tried at least once an hour, until it succeeds or `quorate machine drop-task` removes it. Once the cause is corrected, `quorate machine retry-task` runs it at once."
 
       - alert: QuorateMachineDeployStuck
         expr: |

@@ -59,7 +59,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
   ],
   "command-shards.test.ts": ["shards"],
   "../quorate/machine-status.test.ts": ["machine list"],
-  "command-machine.test.ts": ["get", "log", "activate", "drop-task", "remove"].map(
+  "command-machine.test.ts": ["get", "log", "activate", "retry-task", "drop-task", "remove"].map(
     (name) => `machine ${name}`,
   ),
   "command-check.test.ts": ["check perf", "check datascale"],

@@ -61,6 +61,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "machine get": { args: "shop" },
   "machine log": { args: "shop" },
   "machine activate": { args: "shop" },
+  "machine retry-task": { args: "shop timer/expiry", wrong: "shop" },
   "machine drop-task": { args: "shop timer/expiry", wrong: "shop" },
   "machine remove": { args: "shop --yes" },
   "map get": { args: "flags" },

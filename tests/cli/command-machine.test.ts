@@ -1,4 +1,4 @@
-/** `machine get|log|activate|drop-task|remove`, and `export` and `import` of machines, with real replicas. */
+/** `machine get|log|activate|retry-task|drop-task|remove`, and `export` and `import` of machines, with real replicas. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -106,6 +106,39 @@ describe("machines", () => {
     );
   });
 
+  test("retry-task and drop-task take one task, or all of a name", async (context) => {
+    const code = defineMachine({
+      initial: {},
+      commands: {
+        leave(_, __: undefined, { setTimer, emit }) {
+          for (const key of ["a", "b"]) setTimer(key, { afterMs: 3_600_000, command: "leave" });
+          for (const to of ["ada", "bob"]) emit("mail", to);
+        },
+      },
+    });
+    const effects = { mail: () => assert.fail("no route") };
+    const machine = await (await replica(context)).machine("retries", code, { effects });
+    await machine.propose("leave");
+    const list = async () =>
+      (await json("machine get retries --tasks")) as { task: string; due: string; failure: unknown }[];
+    await until(async () => (await list()).filter(({ failure }) => failure !== null).length === 2);
+    await machine.close();
+    const [first] = await list();
+    assert.equal(
+      await shell.ok(`machine retry-task retries ${first?.task}`),
+      `Retrying ${first?.task} now\n`,
+    );
+    assert.equal(await shell.ok("machine retry-task retries --all mail"), "Retrying 2 tasks of mail now\n");
+    assert.ok(Date.parse((await list())[1]?.due ?? "") <= Date.now());
+    await shell.fails("machine retry-task retries timer/a", /has no failed task timer\/a; see/);
+    await shell.fails("machine retry-task retries --all leave", /has no failed task of leave; see/);
+    await shell.fails("machine drop-task retries timer/a --all leave", /either tasks or --all/);
+    await shell.fails("machine drop-task retries --all leave", /add --yes to remove 2 tasks of leave/);
+    assert.equal(await shell.ok("machine drop-task retries --all leave --yes"), "Dropped 2 tasks of leave\n");
+    await shell.fails("machine drop-task retries --all leave", /has no task of leave; see/);
+    assert.equal((await list()).length, 2);
+  });
+
   test("get prints a list that is nested deeper than the stack", async (context) => {
     let list: unknown = "last";
     for (let depth = 0; depth < 20_000; depth++) list = [list];
@@ -134,7 +167,7 @@ describe("machines", () => {
     for (let count = 0; count < 2; count++) await machine.propose("set", { seat: 7n }, { id: "order" });
     await assert.rejects(machine.propose("fail"));
     await assert.rejects(machine.propose("set", 0, { id: "order" }));
-    assert.partialDeepStrictEqual(await json("machine log logged"), [
+    assert.partialDeepStrictEqual(await json("machine log logged --inputs"), [
       {
         replica: "web-1",
         command: "set",
@@ -147,12 +180,17 @@ describe("machines", () => {
       { command: "fail", outcome: "threw", error: "sold\u001b[31m out" },
       { command: "set", outcome: "rejected", reason: "id-reused" },
     ]);
-    const text = await shell.ok("machine log logged");
+    const text = await shell.ok("machine log logged --inputs");
     assert.match(
       text,
       /^ *\d+ +\d{4}-\S+Z +web-1 +set +returned\n +id: "order"\n +input: \{ seat: 7n \}\n +result: 1$/m,
     );
     assert.match(text, /fail +threw\n +error: "sold\\u001b\[31m out"$/m);
+    for (const format of ["simple", "json"]) {
+      const plain = await shell.ok(`machine log logged -w ${format}`);
+      assert.match(plain, /returned/);
+      assert.doesNotMatch(plain, /seat|input/);
+    }
   });
 
   test("remove deletes all keys, but only when confirmed and when no replica has the machine open", async (context) => {
@@ -217,7 +255,7 @@ describe("machines", () => {
     assert.equal(await shell.ok("machine get former"), "{ count: 0 }\n");
     await former.append("add", 5);
     await shell.fails("machine get former", /format of Quorate 0\.7\.0.*quorate machine activate/);
-    assert.partialDeepStrictEqual(await json("machine log former"), [
+    assert.partialDeepStrictEqual(await json("machine log former --inputs"), [
       { command: "add", input: 5, outcome: null },
     ]);
     const file = join(scratch(context), "all.jsonl");

@@ -62,3 +62,72 @@ for (const converter of ["0.8.0", "this checkout"])
     const expected = Array.from({ length: count }, (_, at) => at + 1);
     for (const one of [old, shop]) assert.deepEqual(await one.read(({ orders }) => orders), expected);
   });
+
+test("timers pass between 0.8.0 and this checkout, and keep their effects' IDs through a restore, failures and checkpoints", async (context) => {
+  const released = await releasedLibrary();
+  const endpoints = await serveOne(context);
+  await using oldClient = await released.connect({ endpoints });
+  await using client = await current.connect({ endpoints });
+  const [ids, failures] = [new Map<string, string>(), [] as string[]];
+  /** `renew` throws for the users in `failing`. */
+  const open = (library: typeof current, failing: readonly string[]) => {
+    const renew = (_: object, user: string, { emit }: current.SharedCommandContext): void => {
+      if (failing.includes(user)) throw new Error(user);
+      emit("charge", user);
+    };
+    const code = library.defineMachine({
+      initial: { ballast: "" },
+      commands: {
+        plan: (_, user: string, { setTimer }) =>
+          setTimer(user, { afterMs: 300, command: "renew", input: user }),
+        fill: (state, length: number) => void (state.ballast = "x".repeat(length)),
+        renew,
+      },
+    });
+    return (library === current ? client : oldClient).machine("shop", code, {
+      effects: { charge: (user, { id }) => void ids.set(user as string, id) },
+      onError: ({ message }) => void failures.push(message),
+    });
+  };
+  const plan = async (library: typeof current, user: string): Promise<void> => {
+    const machine = await open(library, ["old", "new"]);
+    await machine.propose("plan", user);
+    await machine.close();
+  };
+  const runUntil = async (
+    library: typeof current,
+    failing: string[],
+    isDone: () => boolean,
+    fills = false,
+  ) => {
+    const machine = await open(library, failing);
+    await until(isDone);
+    const head = async () => (await client.get(`${prefix}head`))?.modRevision;
+    const before = await head();
+    if (fills)
+      await machine.propose("fill", 300_000).then(() => until(async () => (await head()) !== before));
+    await machine.close();
+  };
+  const hasFailed = (user: string) => () => failures.some((message) => message.endsWith(user));
+  await plan(current, "new");
+  await plan(released, "old");
+  const backup = await client.getAll(prefix);
+  const restore = async (): Promise<Map<string, string>> => {
+    await client.delete({ prefix });
+    for (const { key, value } of backup) await client.put(key, value);
+    const delivered = new Map(ids);
+    ids.clear();
+    failures.length = 0;
+    return delivered;
+  };
+
+  await runUntil(current, [], () => ids.size === 2);
+  const first = await restore();
+  await runUntil(current, ["old", "new"], hasFailed("old"));
+  failures.length = 0;
+  await runUntil(released, ["old", "new"], hasFailed("new"), true);
+  await runUntil(current, [], () => ids.size === 2);
+  assert.deepEqual(await restore(), first);
+  await runUntil(released, [], () => ids.size === 2);
+  assert.deepEqual(new Set(ids.keys()), new Set(["old", "new"]));
+});

@@ -3,7 +3,6 @@
  */
 
 import { ChangeLog, readEntries } from "@quorate/coordination/change-log";
-import { dropTasks } from "@quorate/coordination/task-edits";
 import { escapeName } from "@quorate/coordination/key-layout";
 import { MachineKeys } from "@quorate/coordination/machine-keys";
 import {
@@ -19,6 +18,13 @@ import {
   shapeOf,
 } from "@quorate/coordination/machine-layout";
 import { readCheckpoint } from "@quorate/coordination/stored-chunks";
+import {
+  dropTasks,
+  type LogObserver,
+  type Retried,
+  retryTasks,
+  type TaskSelection,
+} from "@quorate/coordination/task-edits";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { op } from "@quorate/etcd-client/operation";
@@ -111,9 +117,17 @@ export class MachineTools {
       .map((task) => ({ ...task, input: readValue(new ByteReader(task.input)) }));
   }
 
-  /** Removes timers and effects by their keys, and resolves to those that have existed. A handler that runs is not stopped. */
-  dropTasks(keys: readonly string[]): Promise<string[]> {
-    return dropTasks(this.keys, keys, (known) => this.readChanges(known));
+  /**
+   * Removes timers and effects, and resolves to the keys of those that have existed. A handler that runs is not stopped. `confirm` gets
+   * their number, and may throw to keep them.
+   */
+  dropTasks(selection: TaskSelection, confirm?: (count: number) => Promise<void>): Promise<string[]> {
+    return dropTasks(this.keys, selection, (known) => this.readChanges(known), confirm);
+  }
+
+  /** Makes timers and effects that have failed due now, or at the end of a claim under which a handler may be running. */
+  retryTasks(selection: TaskSelection): Promise<Retried> {
+    return retryTasks(this.keys, selection, (known, observe) => this.readChanges(known, observe));
   }
 
   /** The commands since the checkpoint, oldest first. */
@@ -234,7 +248,7 @@ export class MachineTools {
   }
 
   /** Brings a log up to date if the store still has its latest entry, and otherwise loads it. */
-  private async readChanges(known: ChangeLog | null): Promise<ChangeLog> {
+  private async readChanges(known: ChangeLog | null, observe?: LogObserver): Promise<ChangeLog> {
     const { keys, client } = this;
     const { head: stored, tip, revision } = await keys.readEnds();
     const head = this.parse(stored);
@@ -248,7 +262,7 @@ export class MachineTools {
       (known.tip === head.checkpoint.tip ||
         (await client.get(keys.prefix + machineKeys.log + known.tip, { revision })) !== null);
     const log = canResume ? known : await ChangeLog.restore(keys, head, revision);
-    await log.catchUp(tip, revision, () => undefined);
+    await log.catchUp(tip, revision, observe?.(log) ?? (() => undefined));
     return log;
   }
 

@@ -265,7 +265,7 @@ export const ruleDescriptions: Readonly<
     ],
     "stuck-machine-tasks": [
       "Timers or effects of a state machine fail, or are overdue.",
-      "Correct the cause that `quorate machine list` shows, or give the task up with `quorate machine drop-task NAME TASK`.",
+      "Correct the cause that `quorate machine list` shows, and then run `quorate machine retry-task NAME TASK`. Or give the task up with `quorate machine drop-task NAME TASK`.",
     ],
     "slow-disk": [
       "A member's disk is slow to sync.",

@@ -9,6 +9,9 @@ import { describeLag, type ReplicaRecord, stateBytesMax } from "./machine-layout
 
 const mebibytes = (bytes: number): string => `${bytes / 2 ** 20} MiB`;
 
+const shrinkRemedy =
+  'run commands that remove data; waiting timers and effects count too, and "quorate machine drop-task" removes them';
+
 export const activateRemedy =
   'run "quorate machine activate" or call activate() once all replicas have the new code';
 
@@ -66,12 +69,12 @@ export function outcomeError(
     case "full":
       return tooLarge(
         `${state} exceeds ${mebibytes(stateBytesMax)}, and ${name} would grow it`,
-        "run commands that remove data",
+        shrinkRemedy,
       );
     case "no-memory":
       return tooLarge(
         `${state} exceeds the client's memory budget, and ${name} would grow it`,
-        "run commands that remove data, or raise Node's --max-old-space-size",
+        `${shrinkRemedy}; or raise Node's --max-old-space-size`,
       );
     case "large-result":
       return tooLarge(

@@ -17,6 +17,8 @@ export type LogReader = (known: ChangeLog | null) => Promise<ChangeLog>;
 export type OperatorChange<Result> = {
   readonly result: Result;
   readonly tasks?: TaskDraft;
+  /** By how much the tasks shrink the checkpoint. A full machine is measured again once that is enough. */
+  readonly freedBytes?: number;
   readonly ageMs?: number;
 };
 
@@ -49,13 +51,13 @@ export async function writeOperatorEntry<Result>(
       await keys.write([], ...leave);
       return change?.result ?? null;
     }
-    const { result, tasks, ageMs = ledger.nowMs } = change;
+    const { result, tasks, freedBytes = 0, ageMs = ledger.nowMs } = change;
     const entry = encodeChangeEntry({
       ...{ proposer, serial, replica: coordinator.replica, ageMs, nowMs: log.nowMs },
       ...{
         firstIndex: ledger.index + 1,
         heapBytes: tasks?.heapBytes ?? 0,
-        freedBytes: 0,
+        freedBytes,
         idLifetimeMs: outcomeLifetimeMs,
       },
       ...{ fields: [], filling: noBytes, tasks: tasks?.encode() ?? noBytes, commands: [] },

@@ -16,6 +16,7 @@ type Advice = (
 
 const shrink = [
   "propose commands that remove data; the state is measured again at the next checkpoint",
+  "timers and effects count too; to give one up: quorate machine drop-task NAME TASK",
   "keep large values outside the machine, or split it into several machines",
 ];
 
@@ -84,6 +85,7 @@ const advice: Readonly<Record<string, Advice>> = {
     cause: "a timer's command or an effect's handler throws; it is tried again, at least once an hour",
     remedy: [
       "correct the cause that the list shows",
+      "then, to run the failed tasks now: quorate machine retry-task NAME --all COMMAND_OR_EFFECT",
       "to give a task up: quorate machine drop-task NAME TASK",
     ],
   }),
@@ -141,7 +143,7 @@ export function machineProblems({ responding }: Cluster): readonly Draft[] {
         const { remedy, ...rest } = adviceFor(`the machine ${name}`, replicasText(replicas));
         // Any client chooses the name, so only a harmless one goes into a command.
         const word = /^\w[\w.-]*$/.test(name ?? "") ? (name ?? "") : "NAME";
-        const steps = remedy.map((step) => step.replace(/(?<=activate |drop-task )NAME/, word));
+        const steps = remedy.map((step) => step.replace(/(?<=activate |retry-task |drop-task )NAME/, word));
         return {
           ...rest,
           confidence: "high",

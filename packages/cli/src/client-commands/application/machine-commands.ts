@@ -1,5 +1,6 @@
 /**
- * `machine list|get|log|activate|drop-task|remove`: the state machines that an application runs with `cluster.machine`. None needs its code.
+ * `machine list|get|log|activate|retry-task|drop-task|remove`: the state machines that an application runs with `cluster.machine`.
+ * None needs its code.
  */
 
 import type { Activated, CommandRow, MachineTools } from "@quorate/client/machine-tools";
@@ -18,10 +19,10 @@ import {
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { confirm } from "../confirmation.ts";
-import { duration, toggle } from "../flags.ts";
+import { duration, text, toggle } from "../flags.ts";
 import { dataExcerpt, printData } from "../output/plain-data.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
-import { showDropped, showTasks } from "./machine-tasks.ts";
+import { countText, selectionOf, showDropped, showRetried, showTasks } from "./machine-tasks.ts";
 import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
 
 type LogLine = Readonly<Record<(typeof logFields)[number] | "outcome", string>>;
@@ -99,20 +100,26 @@ $date, $bytes, $bigint, $number or $undefined. An object that occurs several tim
     ...named,
     name: "log",
     summary: "list a machine's commands since its latest checkpoint",
-    details: `The log is not a history: each checkpoint empties it. It has a command's input only if the command has taken effect. Long values
-are shortened; -w json has them whole, in the form of 'machine get'. A machine in the format of 0.7.0 has only times, IDs and inputs.`,
-    examples: ["quorate machine log shop", "quorate machine log shop -w json"],
-    flags: prefixFlags,
+    details: `The log is not a history: each checkpoint empties it. It stores the input of each command that has taken effect. Inputs may
+hold secrets, so only --inputs prints them. Long values are shortened; -w json has them whole, in the form of 'machine get'. A machine in the format of 0.7.0 has only times, IDs and inputs.`,
+    examples: ["quorate machine log shop", "quorate machine log shop --inputs -w json"],
+    flags: { inputs: toggle("print the commands' inputs too"), ...prefixFlags },
     run: (input, context) =>
       withMachine(input, context, async (machine, name) => {
         const rows = await machine.readLog();
-        if (context.output.format === "json") return printData(context.output, rows.map(logJson), "json");
+        const { inputs } = input.flags;
+        if (context.output.format === "json")
+          return printData(
+            context.output,
+            rows.map((row) => logJson(row, inputs)),
+            "json",
+          );
         showRows<LogLine>(context, {
           columns: logFields.map((field) => ({
             ...{ title: field.toUpperCase(), isNumber: field === "index" },
             cell: (line) => line[field],
           })),
-          rows: rows.map(logLine),
+          rows: rows.map((row) => logLine(row, inputs)),
           whenEmpty: `The machine ${escapeText(name)} has no commands since its checkpoint`,
           errorColumn: { title: "OUTCOME", cell: ({ outcome }) => outcome },
         });
@@ -148,21 +155,55 @@ names it. A conversion runs the logged commands again, and fails if that gives a
       });
     },
   });
+  const all = text(
+    "runs",
+    "select every task of this command or effect, as the column RUNS of 'machine get --tasks' names it",
+  );
+  defineCommand(group, io, {
+    ...named,
+    name: "retry-task",
+    usage: "<name> [task]...",
+    summary: "run a machine's failed timers or effects now",
+    details: `A task is timer/KEY or effect/ID, as 'machine list' and 'machine get --tasks' show it. The command makes it due, and does not wait for
+the outcome. An effect keeps its ID. If its handler may be running, that attempt first gets its 30 s. A task that fails again backs off
+from its former delay. The command fails if one of the tasks is missing or has never failed, but retries the others.`,
+    examples: [
+      "quorate machine retry-task shop timer/order-42",
+      "quorate machine retry-task shop --all charge",
+    ],
+    flags: { all, ...prefixFlags },
+    async run({ args, flags }, context) {
+      const tasks = selectionOf(args, flags.all);
+      await withMachine({ args: args.slice(0, 1), flags }, context, async (machine, name) =>
+        showRetried(context, name, tasks, await machine.retryTasks(tasks)),
+      );
+    },
+  });
   defineCommand(group, io, {
     ...named,
     name: "drop-task",
-    usage: "<name> <task>...",
+    usage: "<name> [task]...",
     summary: "remove timers or effects from a machine, without running them",
     details: `A task is timer/KEY or effect/ID, as 'machine list' and 'machine get --tasks' show it. A handler that is running is not stopped.
-The command fails if the machine lacks one of the tasks, but removes the others.`,
-    examples: ["quorate machine drop-task shop timer/order-42"],
-    flags: prefixFlags,
+The command fails if the machine lacks one of the tasks, but removes the others. --all also removes tasks that have never failed, so it
+asks for confirmation.`,
+    examples: [
+      "quorate machine drop-task shop timer/order-42",
+      "quorate machine drop-task shop --all receipt",
+    ],
+    flags: { all, yes: toggle("do not ask for confirmation"), ...prefixFlags },
     async run({ args, flags }, context) {
-      const tasks = args.slice(1);
-      if (tasks.length === 0)
-        throw badArguments("give a machine's name and a task; see quorate machine get NAME --tasks");
+      const tasks = selectionOf(args, flags.all);
+      const ask = async (count: number): Promise<void> => {
+        if (flags.all === "" || flags.yes) return;
+        await confirm(io, {
+          question: `This removes ${countText(count, flags.all)} for good, failed or not. Type yes to continue: `,
+          remedy: `add --yes to remove ${countText(count, flags.all)}`,
+          refusal: "not confirmed; nothing was changed",
+        });
+      };
       await withMachine({ args: args.slice(0, 1), flags }, context, async (machine, name) =>
-        showDropped(context, name, tasks, await machine.dropTasks(tasks)),
+        showDropped(context, name, tasks, await machine.dropTasks(tasks, ask)),
       );
     },
   });
@@ -263,14 +304,19 @@ function outcomeOf(row: CommandRow): Readonly<Record<string, unknown>> & { reado
   return { outcome: "rejected", reason: outcome.kind === "unknown" ? "version-inactive" : outcome.reason };
 }
 
-function logJson(row: CommandRow): object {
-  const { index, nowMs, outcome: _, ...rest } = row;
-  return { index, time: new Date(nowMs).toJSON(), ...rest, ...outcomeOf(row) };
+function logJson(row: CommandRow, showsInput: boolean): object {
+  const { index, nowMs, replica, command, id } = row;
+  const input = showsInput && "input" in row && { input: row.input };
+  return { index, time: new Date(nowMs).toJSON(), replica, command, id, ...input, ...outcomeOf(row) };
 }
 
-function logLine(row: CommandRow): LogLine {
+function logLine(row: CommandRow, showsInput: boolean): LogLine {
   const { outcome, ...details } = outcomeOf(row);
-  const fields = Object.entries({ id: row.id ?? undefined, input: row.input, ...details });
+  const fields = Object.entries({
+    id: row.id ?? undefined,
+    input: showsInput ? row.input : undefined,
+    ...details,
+  });
   const lines = fields.flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}: ${dataExcerpt(value, excerptLength)}`],
   );
