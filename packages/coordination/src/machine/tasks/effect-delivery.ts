@@ -17,7 +17,10 @@ import { TaskShare } from "./task-share.ts";
 
 /** What the handler of an effect gets besides the input. */
 export type EffectContext = {
-  /** The same in each attempt, and different for each effect. Pass it on as an idempotency key. */
+  /**
+   * The same in each attempt, and different for each effect. Pass it on as an idempotency key. A timer that fires again after a restore
+   * gives an equal effect the same ID.
+   */
   readonly id: string;
   /** Aborted after 30 s, with a ClientError `timeout`, and when the machine is closed, with `closed`. */
   readonly signal: AbortSignal;
