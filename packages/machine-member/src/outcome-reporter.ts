@@ -2,8 +2,8 @@
  * Proposes one member's marks and reports for the comparison of outcomes; see `outcome-comparison.ts`.
  */
 
-import { type CancelTimer, pause } from "@quorate/foundation";
-import { definiteError } from "@quorate/foundation/member-error";
+import { type CancelTimer, errorMessage, pause } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import type { ComparisonEntry, OutcomeComparison, Topic } from "@quorate/machine";
 import type { Member, MemberClock } from "@quorate/member";
 
@@ -19,8 +19,9 @@ export type ComparedMachine = {
 
 /** The leader logs a mark so long after a command. Whatever is missing from the log is proposed again at this interval. */
 const tickMs = 500;
-/** The limit of a proposal, and of the wait in `stop()`. */
+/** The limit of a proposal, and of the wait for peers in `stop()`. */
 const waitMsMax = 1000;
+const pollMs = 1;
 /** The third voter usually ends a dispute within a round trip. */
 const disputeMsMin = 250;
 
@@ -30,7 +31,8 @@ export class OutcomeReporter {
   private readonly clock: MemberClock;
   private tick: CancelTimer | null = null;
   private isStepDue = false;
-  private isBeginning = false;
+  /** The proposal of the first mark, unless it has failed. */
+  private beginning: Promise<MemberError | null> | null = null;
   /** The latest round that was reported since the last tick. Null while a report is in flight. */
   private readonly reported: Record<Topic, number | null> = { outcomes: 0, digests: 0 };
   private dispute: { readonly subject: string; readonly sinceMs: number } | null = null;
@@ -44,11 +46,25 @@ export class OutcomeReporter {
     this.schedule(true);
   }
 
-  /** Call it before a command. It proposes the first mark, which then precedes that command, because proposals keep their order. */
-  begin(): void {
-    if (this.isBeginning || this.machine.comparison.state !== null) return;
-    this.isBeginning = true;
-    void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (this.isBeginning = false));
+  /**
+   * Call it before a command. It proposes the first mark, which precedes that command unless it is lost, because proposals keep their
+   * order. Returns null if the comparison has begun. Otherwise it resolves to null once the mark is committed, or to a definite error.
+   */
+  begin(): Promise<MemberError | null> | null {
+    const { machine, member } = this;
+    if (machine.comparison.state !== null) return null;
+    this.beginning ??= member
+      .proposeOwn(machine.encode({ kind: "mark", topic: "outcomes" }, true), waitMsMax)
+      .then(
+        () => null,
+        (cause: unknown) => {
+          this.beginning = null;
+          return definiteError(cause instanceof MemberError ? cause.code : "failed", errorMessage(cause), {
+            cause,
+          });
+        },
+      );
+    return this.beginning;
   }
 
   /** @throws MemberError `refused` while this member does not know whether it or another voter is wrong */
@@ -63,7 +79,7 @@ export class OutcomeReporter {
 
   /** The first mark of a caller may be lost, and its commands would then stay unchecked. */
   private beginAsLeader(): void {
-    if (this.member.isLeader) this.begin();
+    if (this.member.isLeader) void this.begin();
     this.schedule(false);
   }
 
@@ -122,21 +138,24 @@ export class OutcomeReporter {
     return this.member.proposeOwn(this.machine.encode(entry, true), waitMsMax).catch(() => undefined);
   }
 
-  /** Waits until the commands so far are confirmed. */
+  /** Waits until the commands so far are confirmed. A slow write to its own log, or a pause of its process, does not use up the wait for peers. */
   private async finish(): Promise<void> {
     const { clock, member } = this;
     const { comparison } = this.machine;
     const lastIndex = comparison.state?.commandIndex ?? 0;
-    const deadlineMs = clock.now() + waitMsMax;
+    const deadlineMs = clock.now() + Math.max(waitMsMax, member.limits.requestTimeoutMs);
+    let waitedMs = 0;
     let isMarking = false;
     while ((comparison.state?.outcomes.confirmedIndex ?? 0) < lastIndex && clock.now() < deadlineMs) {
+      if (waitedMs >= waitMsMax) break;
       if (!member.isRunning || member.isIsolated || member.health().hasLostQuorum) break;
       if (member.isRemovedMember(member.id) || this.machine.isWaiting === true) break;
       if (!isMarking && (comparison.state?.outcomes.open.at(-1)?.index ?? 0) < lastIndex) {
         isMarking = true;
         void this.propose({ kind: "mark", topic: "outcomes" }).then(() => (isMarking = false));
       }
-      await pause(clock, 1);
+      await pause(clock, pollMs);
+      if (!member.isWritingLog) waitedMs += pollMs;
     }
   }
 }

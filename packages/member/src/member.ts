@@ -380,6 +380,11 @@ export class Member<Result> {
     return this.engine.isRunning;
   }
 
+  /** Whether a write to the log is in flight. @internal */
+  get isWritingLog(): boolean {
+    return this.engine.writer.busySinceMs !== null;
+  }
+
   /** Whether an operator has isolated this member. */
   get isIsolated(): boolean {
     return this.engine.conditions.isIsolated;

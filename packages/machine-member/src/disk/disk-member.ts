@@ -232,7 +232,9 @@ export class DiskMember<State, Command, Result> {
       const { member, runner, clocks, reporter } = this.run;
       try {
         stampMs ??= await clocks.stamp();
-        reporter.begin();
+        // A command that precedes the first mark could not be rejected, so its throw would stop every member.
+        const refusal = await reporter.begin();
+        if (refusal !== null) throw refusal;
         this.checkServing();
         if (leftMs() <= 0) throw timeout(true);
         if (call.serial === 0 && !runner.hasRoom(call.key, stampMs))

@@ -79,7 +79,7 @@ export class CommandCheck {
       if (!runner.hasBegun) await member.proposeFor(undefined, runner.encode(begin), { timeoutMs });
       const version = runner.activeVersion;
       this.found = { version, lacking: await this.versionSwitch.findLacking(version) };
-      this.reporter.begin();
+      void this.reporter.begin();
     } catch (error) {
       this.found =
         error instanceof MemberError ? error : definiteError("failed", String(error), { cause: error });

@@ -106,7 +106,7 @@ export class Engine implements LoopContext {
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
-  private readonly writer: LogWriter;
+  readonly writer: LogWriter;
   private readonly appendThrottle: AppendThrottle;
   private readonly ticker: Ticker;
   private readonly applier: Applier;
