@@ -36,7 +36,6 @@ import { type Thrown, type Verdict, Verdicts } from "./verdicts.ts";
 /** A command that waits for its verdict. */
 export type Wait = {
   readonly index: number;
-  readonly proposer: NodeId | undefined;
   readonly thrown: Thrown;
   readonly sinceMs: number;
 };
@@ -75,6 +74,8 @@ export class CommandRuns {
   private readonly deps: CommandRunsDeps;
   /** The commands since the last commit. For each: index, time, checksum of the outcome, entry as a block. */
   private redo = new ByteWriter();
+  /** The index of each member's latest command, including those that are still queued. */
+  private readonly proposedIndexes = new Map<NodeId, number>();
   private runningIndex = 0;
   private passedIndex = 0;
   private onWait: (wait: Wait) => void = () => undefined;
@@ -87,6 +88,16 @@ export class CommandRuns {
   reportWaits(listener: (wait: Wait) => void): void {
     this.onWait = listener;
     if (this.wait !== null) listener(this.wait);
+  }
+
+  /** Call it for each command, ahead of its turn in the queue. */
+  noteProposer({ index, proposer }: Command): void {
+    if (proposer !== undefined) this.proposedIndexes.set(proposer, index);
+  }
+
+  /** Whether a member has proposed the command at `index` or a later one, and so may have acknowledged an outcome that depends on it. */
+  hasProposedFrom(member: NodeId, index: number): boolean {
+    return (this.proposedIndexes.get(member) ?? 0) >= index;
   }
 
   hasVerdict(index: number): boolean {
@@ -218,12 +229,12 @@ export class CommandRuns {
 
   /** `thrown` is null if the command was withheld before it could run. The verdict is sought during `meanwhile`. */
   private async awaitVerdict(
-    { index, proposer }: Command,
+    { index }: Command,
     thrown: Thrown | null,
     meanwhile?: () => Promise<void>,
   ): Promise<Verdict> {
     const isRescue = this.comparison.self === null;
-    this.wait = { index, proposer, thrown: thrown ?? unknownThrow, sinceMs: this.deps.now() };
+    this.wait = { index, thrown: thrown ?? unknownThrow, sinceMs: this.deps.now() };
     try {
       this.onWait(this.wait);
       await meanwhile?.();

@@ -183,11 +183,12 @@ export class DiskMember<State, Command, Result> {
     if (this.deps.host.clock.now() - wait.sinceMs <= attemptMsMax) return;
     const silent = this.member
       .status()
-      .peers.filter(({ role, health }) => role !== "learner" && health !== "alive" && health !== "self")
+      .peers.filter(({ id, role }) => role !== "learner" || runner.runs.hasProposedFrom(id, wait.index))
+      .filter(({ health }) => health !== "alive" && health !== "self")
       .map(({ id, name }) => `${name || "a former member"} (ID ${id})`);
     throw definiteError(
       "unreachable",
-      `the command of entry ${wait.index} has thrown, and cannot be rejected until every voter has run it; start the missing voters, or pass their IDs to removeMember()${silent.length === 0 ? "" : `: ${silent.join(", ")}`}`,
+      `the command of entry ${wait.index} has thrown, and cannot be rejected while a member that may have run it is missing; start the missing voters or learners, or pass their IDs to removeMember()${silent.length === 0 ? "" : `: ${silent.join(", ")}`}`,
     );
   }
 

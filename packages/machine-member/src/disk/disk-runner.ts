@@ -213,7 +213,10 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
   apply(commands: readonly Command[]): readonly Ticket[] {
     const { runs } = this;
     const entries = commands.map((command) => ({ command, entry: this.preview(command.data) }));
-    for (const { data } of commands) this.uncommittedBytes += data.length;
+    for (const { command, entry } of entries) {
+      this.uncommittedBytes += command.data.length;
+      if (entry.kind === "command") runs.noteProposer(command);
+    }
     this.pendingRecords += commands.length;
     this.queued += commands.length;
     const outcomes = this.change(async (files) => {

@@ -5,8 +5,8 @@
  * 2. A leader that waits polls the members. If one has passed the command, it logs that, and those that have thrown fail. A report of a
  *    checksum proves the same. If all withhold the command, it logs the rejection.
  * 3. A member that cannot get to the command withholds it on request: the snapshot that it needs waits for the verdict. So does a member
- *    without a vote. One of those that does not respond is passed over, unless its caller waits for the command. So is a voter
- *    that has returned without its data under a new ID, which needs a snapshot too.
+ *    without a vote. One of those that does not respond is passed over, unless it has proposed this command or a later one. So is a
+ *    voter that has returned without its data under a new ID, which needs a snapshot too.
  */
 
 import { pause } from "@quorate/foundation";
@@ -66,8 +66,8 @@ export class ThrowPoll {
     }
   }
 
-  private async poll({ index, proposer, thrown }: Wait, isOverdue: boolean): Promise<VerdictEntry | null> {
-    const { member } = this;
+  private async poll({ index, thrown }: Wait, isOverdue: boolean): Promise<VerdictEntry | null> {
+    const { member, runs } = this;
     const request = new ByteWriter()
       .varint(requestKind)
       .varint(index)
@@ -77,7 +77,8 @@ export class ThrowPoll {
       member.members().flatMap(({ id, placement }) => (placement?.formerName === undefined ? [] : [id])),
     );
     const isNeeded = (id: NodeId): boolean =>
-      !lost.has(id) && (this.voters.includes(id) || (id === proposer && !member.hasDeparted(id)));
+      !lost.has(id) &&
+      (this.voters.includes(id) || (runs.hasProposedFrom(id, index) && !member.hasDeparted(id)));
     const peers = member.status().peers.filter(({ id, health }) => isNeeded(id) || health === "alive");
     const found = new Map(
       await Promise.all(
@@ -90,10 +91,13 @@ export class ThrowPoll {
     const seen = new Set(found.values());
     if (seen.has("passed")) return { kind: "passed", index };
     if (seen.has("waits-before") && isOverdue) return { kind: "passed", index: index - 1 };
+    // An entry that is not applied yet may be the command of a member that would be passed over.
+    const knowsProposers = member.appliedIndex >= member.inspect().lastIndex;
+    const isPassedOver = (id: NodeId): boolean => knowsProposers && !isNeeded(id);
     // The voters may have changed meanwhile.
     const isUnanimous = member
       .members()
-      .every(({ id }) => (found.get(id) ?? (isNeeded(id) || "withholds")) === "withholds");
+      .every(({ id }) => (found.get(id) === undefined ? isPassedOver(id) : found.get(id) === "withholds"));
     return isUnanimous ? { kind: "rejected", index, ...thrown } : null;
   }
 }
