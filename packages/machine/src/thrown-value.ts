@@ -45,7 +45,7 @@ export function withoutProxies(thrown: unknown, rules: CopyRules): unknown {
 /** Changes the object in place, unless it is frozen. */
 function replaceContents(object: object, replace: (value: unknown) => unknown): object {
   if (object instanceof Map) for (const [key, value] of object) object.set(key, replace(value));
-  if (object instanceof Set && object.values().some((element) => !Object.is(replace(element), element))) {
+  if (object instanceof Set && [...object].some((element) => !Object.is(replace(element), element))) {
     const elements = Array.from(object, replace);
     object.clear();
     for (const element of elements) object.add(element);

@@ -39,7 +39,7 @@ const runners: Record<string, (fail: (state: State) => void) => unknown> = {
 
 for (const [subject, run] of Object.entries(runners))
   test(`the error of ${subject} keeps its class, and has copies of the parts of the state that it holds`, () => {
-    for (const finish of [(error: Error) => error, Object.freeze]) {
+    for (const finish of [(error: Error) => error, (error: Error): Error => Object.freeze(error)]) {
       const error = run(({ order, stock, large }) => {
         order.cents++;
         large.push("x".repeat(2 ** 21));
@@ -52,7 +52,10 @@ for (const [subject, run] of Object.entries(runners))
         JSON.stringify(error),
         '{"order":{"cents":2},"details":{"orders":[{"cents":2}],"stock":{}}}',
       );
-      assert.deepEqual(Reflect.get(error, "details").stock, new Map([["tea", 2]]));
+      assert.deepEqual(Reflect.get(error, "details"), {
+        orders: [{ cents: 2 }],
+        stock: new Map([["tea", 2]]),
+      });
     }
     const part = run(({ order }) => {
       throw order as unknown;

@@ -53,7 +53,7 @@ export class TaskIds {
 
   /** The seed of a timer. Its input and delay do not count, because they often depend on the time of the run. */
   ofTimer(key: string, command: string): Uint8Array {
-    return Uint8Array.fromHex(hash(this.source, "timer", this.ownSeed(), key, command));
+    return bytesOf(hash(this.source, "timer", this.ownSeed(), key, command));
   }
 
   private ownSeed(): string {
@@ -66,14 +66,16 @@ export class TaskIds {
 /** Migration: a timer of release 0.8.0 gets its seed stored before a failure changes its due time. Any other is returned as it is. */
 export function withSeed(source: IdSource, timer: Task): Task {
   if (timer.attempts > 0 || storedSeedOf(timer) !== null) return timer;
-  const seed = Uint8Array.fromHex(deriveSeed(source, timer));
+  const seed = bytesOf(deriveSeed(source, timer));
   return { ...timer, input: new ByteWriter().raw(timer.input).raw(seed).copy() };
 }
 
 function storedSeedOf({ input }: Task): string | null {
   const reader = new ByteReader(input);
   readValue(reader);
-  return reader.remaining < idBytes ? null : reader.view(idBytes).toHex();
+  return reader.remaining < idBytes
+    ? null
+    : Array.from(reader.view(idBytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 /**
@@ -83,6 +85,10 @@ function storedSeedOf({ input }: Task): string | null {
 function deriveSeed(source: IdSource, { key, name, input, index, dueMs, attempts }: Task): string {
   const origin = attempts === 0 ? dueMs : source.headId;
   return hash(source, "former timer", key, name, source.sha256(input), index, origin);
+}
+
+function bytesOf(hex: string): Uint8Array {
+  return Uint8Array.from({ length: idBytes }, (_, at) => Number.parseInt(hex.slice(2 * at, 2 * at + 2), 16));
 }
 
 function hash({ sha256 }: IdSource, ...parts: readonly (string | number)[]): string {
