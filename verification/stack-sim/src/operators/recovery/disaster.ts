@@ -12,6 +12,7 @@ import { OperatorSession } from "../operator-session.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
 import { assignAddresses, publish } from "../self-forming/addresses.ts";
 import { settle } from "../self-forming/settling.ts";
+import { importsOf } from "./key-transfer.ts";
 import type { Recovery, Scene } from "./new-cluster.ts";
 import { clusterNames } from "./new-cluster.ts";
 import { forceNewCluster, rescue } from "./rescue.ts";
@@ -79,7 +80,7 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   names.token = keepsToken ? oldToken : `cluster-${label}`;
   const members = round.hasFlag("join") ? await settle(new OperatorSession(round, application)) : [];
   const standbys = members.filter(({ isLearner }) => isLearner).length;
-  const scene: Scene = { round, label, standbys, oldMachines, oldToken, token: names.token, bump };
+  const beginMs = round.nowMs;
 
   // The survivor must at least have the users and the membership.
   await readMembership(round, round.client(application, "root", { endpoints: [survivor.clientUrl] }));
@@ -102,6 +103,17 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   for (const { flags } of round.testbed.machines)
     if (flags.has("archive")) flags.set("archive", `s3://memory/after-${label}`);
 
+  // A fixed bump is too small for data from before an import, so the operator then takes the default.
+  const isTooSmall = bump !== 0 && importsOf(round).untilMs >= beginMs;
+  const scene: Scene = {
+    round,
+    label,
+    standbys,
+    oldMachines,
+    oldToken,
+    token: names.token,
+    bump: isTooSmall ? null : bump,
+  };
   let recovery: Recovery;
   if (backup !== null) recovery = await restore(scene, backup);
   else if (way === "force") recovery = await forceNewCluster(scene, survivor);

@@ -12,6 +12,11 @@ import { readBytes, writeBytes } from "./snapshot-contents.ts";
 /** More than the first page of an export. */
 const keyCount = 70;
 
+/** Until when an import has run, which skips revisions. The time is infinite while one runs. */
+export function importsOf(round: Round): { untilMs: number } {
+  return round.remember("imports", () => ({ untilMs: Number.NEGATIVE_INFINITY }));
+}
+
 /** Runs one transfer at a random time. Failed steps are repeated, as their error messages advise. */
 export async function transferKeys(round: Round, application: Application): Promise<void> {
   const { random } = round;
@@ -44,6 +49,7 @@ export async function transferKeys(round: Round, application: Application): Prom
   await changeOnce(round, client, `${round.prefix}changed`, changes);
   const bytes = await readBytes(application.host.disk, file);
   await writeBytes(application.host.disk, `${file}.cut`, bytes.subarray(0, random.below(bytes.length - 1)));
+  importsOf(round).untilMs = Number.POSITIVE_INFINITY;
   const cut = await repeat(round, () => importKeys(client, { file: `${file}.cut` }, { host }));
   if (!(cut instanceof OperationError)) round.fail("XB3", "a truncated export was imported");
   const itself = await repeat(round, () => importKeys(client, { client }, { prefix }));
@@ -53,6 +59,7 @@ export async function transferKeys(round: Round, application: Application): Prom
 
   const onConflict = random.pick<ImportOptions["onConflict"] & string>(["fail", "overwrite", "keep"]);
   const imported = await repeat(round, () => importKeys(client, { file }, { host, onConflict }));
+  importsOf(round).untilMs = round.nowMs;
   const values = (await round.insist(() => client.getAll(prefix))).map((one) => one.text());
   round.mark(`imported with ${onConflict}`);
   if (onConflict === "fail") {
