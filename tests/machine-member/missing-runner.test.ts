@@ -61,7 +61,7 @@ async function check(context: TestContext, role: "voter" | "learner", use: keyof
       .read(() => "the command was rejected", { timeoutMs: 100 })
       .catch((error: unknown) => /has thrown/.test(String(error)) && String(error)),
   );
-  assert.match(String(refusal), new RegExp(`: ${name} \\(ID ${able.member.id}\\)`));
+  assert.match(refusal, new RegExp(`: ${name} \\(ID ${able.member.id}\\)`));
   await cluster.start(name, lenient, settings);
   const failures = voters.filter((one) => one !== able).map(({ failed }) => failed);
   assert.match((await Promise.race(failures)).message, /a member has run this command/);
