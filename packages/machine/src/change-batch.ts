@@ -9,7 +9,7 @@ import { ByteReader } from "@quorate/foundation/record-reader";
 import type { ChangeEntry, EntryCommand } from "./change-entry.ts";
 import { type ChangeRecord, recordChanges } from "./change-record.ts";
 import type { ChangeState } from "./change-state.ts";
-import { rowHeapBytes } from "./command-ledger.ts";
+import { type IdUsage, ledgerBytesMax, sizeOf, usageOf } from "./command-ledger.ts";
 
 import type { MachineCommands, MachineVersion } from "./define-machine.ts";
 
@@ -70,7 +70,8 @@ export class ChangeBatch {
   private readonly filling: Uint8Array;
   /** The commands of this batch whose IDs are new. */
   private readonly ids = new Map<string, EntryCommand>();
-  private idHeapBytes = 0;
+  /** Of the ledger once it has this entry, which makes earlier IDs expire too. */
+  private idUsage: IdUsage;
   private heapBytes = 0;
   private freedBytes = 0;
   private unsettled: ChangeRecord | null = null;
@@ -78,6 +79,7 @@ export class ChangeBatch {
   constructor(state: ChangeState, options: BatchOptions) {
     this.state = state;
     this.options = options;
+    this.idUsage = state.ledger.idUsageAt(options.ageMs);
     this.draft = draftOf(state.value);
     this.tasks = new TaskDraft(state.tasks, options.nowMs);
     this.unsettled = fill(this.draft, options.newFields);
@@ -124,7 +126,23 @@ export class ChangeBatch {
   }
 
   private get roomBytes(): number {
-    return this.options.roomBytes - this.heapBytes - this.idHeapBytes - this.tasks.heapBytes;
+    const idHeapBytes = this.idUsage.heapBytes - this.state.ledger.idUsage.heapBytes;
+    return this.options.roomBytes - this.heapBytes - idHeapBytes - this.tasks.heapBytes;
+  }
+
+  private idUsageWith(key: string, outcome: Uint8Array): IdUsage {
+    return usageOf(this.idUsage.count + 1, this.idUsage.bytes + sizeOf({ key, outcome }));
+  }
+
+  /** Whether the ledger can keep this outcome of a new ID. A command without an ID needs no room. */
+  private hasRoomFor(id: string, outcome: Uint8Array): boolean {
+    if (id === "" || this.idUsage.count === 0) return true;
+    const { bytes, heapBytes } = this.idUsageWith(id, outcome);
+    const { spareBytes } = this.options;
+    if (bytes > ledgerBytesMax) return false;
+    // A command that shrinks a full state may have an ID too.
+    if (heapBytes <= spareBytes / 2) return true;
+    return this.roomBytes > 0 && heapBytes - this.idUsage.heapBytes <= this.roomBytes + spareBytes;
   }
 
   private decide(encoded: Uint8Array): EntryCommand {
@@ -139,16 +157,15 @@ export class ChangeBatch {
         ? skipped(name, first.outcome)
         : rejected(name, "id-reused");
     if (!Object.hasOwn(code.commands, name)) return skipped(name, { kind: "unknown", version: code.version });
-    // A command that shrinks a full state may have an ID too.
-    const hasMemory = this.roomBytes > 0 || ledger.heapBytes + this.idHeapBytes < this.options.spareBytes / 2;
-    if (id !== "" && !ledger.hasRoom(id, ageMs, hasMemory)) return rejected(name, "ids-full");
-    const ran = this.run(name, input, () => readCommand(new ByteReader(encoded)).input, null);
+    if (!this.hasRoomFor(id, noBytes)) return rejected(name, "ids-full");
+    const ran = this.run(name, input, () => readCommand(new ByteReader(encoded)).input, null, id);
     if (typeof ran === "string") return rejected(name, ran);
     const { outcome, changes } = ran;
+    if (changes === null && !this.hasRoomFor(id, outcome)) return rejected(name, "ids-full");
     const command = { name, outcome, id, check, input: changes && inputBytes, changes: changes ?? noBytes };
     if (id !== "") {
       this.ids.set(id, command);
-      this.idHeapBytes += rowHeapBytes + id.length + outcome.length;
+      this.idUsage = this.idUsageWith(id, outcome);
     }
     return command;
   }
@@ -175,18 +192,18 @@ export class ChangeBatch {
     });
   }
 
-  private run(name: string, input: unknown, readInput: () => unknown, timer: Task | null): Ran {
+  private run(name: string, input: unknown, readInput: () => unknown, timer: Task | null, id = ""): Ran {
     return withClasses(
-      () => this.runOnce(name, input, timer),
+      () => this.runOnce(name, input, timer, id),
       () => {
         this.thrown.delete(this.commands.length);
         // The first run may have changed its input.
-        return this.runOnce(name, readInput(), timer);
+        return this.runOnce(name, readInput(), timer, id);
       },
     );
   }
 
-  private runOnce(name: string, input: unknown, timer: Task | null): Ran {
+  private runOnce(name: string, input: unknown, timer: Task | null, id: string): Ran {
     const { code, firstIndex, nowMs, isFull, idSource } = this.options;
     const tasks = new Map<string, Task | null>();
     if (timer !== null) tasks.set(timer.key, null);
@@ -221,6 +238,7 @@ export class ChangeBatch {
       if (isOverrun) return "many-changes";
       const outcome = (timer === null ? encodeResult : encodeTimerResult)(result, transaction);
       if (outcome === null) return "large-result";
+      if (!this.hasRoomFor(id, outcome)) return "ids-full";
       const tasksBytes = this.tasks.growthOf(tasks, taskBytes);
       const record =
         tasksBytes > changesBytesMax ? null : recordChanges(transaction, changesBytesMax - tasksBytes);

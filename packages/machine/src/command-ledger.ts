@@ -17,12 +17,12 @@ export const idRetentionMsDefault = 600_000;
 export const outcomeLifetimeMs = lifetimeOf(idRetentionMsDefault);
 /** The longest `id` of a command. */
 export const idLengthMax = 200;
-/** Beyond this size of the rows, commands with new IDs must not be proposed. */
+/** The limit of the IDs and their outcomes. */
 export const ledgerBytesMax = 64 * 1024 * 1024;
 
 const rowOverheadBytes = 16;
 /** The objects of a row, and its places in the map and the queue. */
-export const rowHeapBytes = 400;
+const rowHeapBytes = 400;
 const rowsPerBlock = 4096;
 const blockBytesMax = 512 * 1024;
 
@@ -96,6 +96,28 @@ export class CommandLedger {
     return usageOf(this.ids.size, this.bytes);
   }
 
+  /** Of the IDs that {@link advance} to this time would leave. */
+  idUsageAt(stampMs: number): IdUsage {
+    let { count, bytes } = this.idUsage;
+    for (const row of this.expiredRows(stampMs)) [count, bytes] = [count - 1, bytes - sizeOf(row)];
+    return usageOf(count, bytes);
+  }
+
+  /** The oldest IDs that have this share of the bytes, from 0 to 1, and all that are as old. They are those before `beforeMs`. */
+  oldestIds(share: number): IdUsage & { readonly beforeMs: number } {
+    let [count, bytes, beforeMs] = [0, 0, 0];
+    for (const row of [...this.ids.values()].sort((one, other) => one.atMs - other.atMs)) {
+      if (bytes >= share * this.bytes && row.atMs >= beforeMs) break;
+      [count, bytes, beforeMs] = [count + 1, bytes + sizeOf(row), row.atMs + 1];
+    }
+    return { ...usageOf(count, bytes), beforeMs };
+  }
+
+  /** Forgets the IDs that were recorded before a time. The others keep their lifetimes. */
+  forgetIdsBefore(beforeMs: number): void {
+    this.forgetIds((row) => row.atMs < beforeMs);
+  }
+
   /** Whether {@link advance} to this time would forget an ID. */
   hasExpiredIds(stampMs: number): boolean {
     for (const { rows, oldest } of this.queues.values())
@@ -107,15 +129,7 @@ export class CommandLedger {
   advance(stampMs: number): void {
     if (stampMs <= this.nowMs) return;
     this.nowMs = stampMs;
-    for (const [lifetimeMs, queue] of this.queues) {
-      const { rows } = queue;
-      for (let row = rows[queue.oldest]; row && isExpired(row, stampMs); row = rows[++queue.oldest]) {
-        this.ids.delete(row.key);
-        this.bytes -= sizeOf(row);
-      }
-      if (queue.oldest === rows.length) this.queues.delete(lifetimeMs);
-      else if (2 * queue.oldest > rows.length) [queue.rows, queue.oldest] = [rows.slice(queue.oldest), 0];
-    }
+    this.forgetIds((row) => isExpired(row, stampMs));
     for (const row of this.batches.values()) {
       if (!isExpired(row, stampMs)) break;
       this.removeBatch(row.key);
@@ -133,14 +147,17 @@ export class CommandLedger {
     this.add({ key: id, atMs: this.nowMs, lifetimeMs, check, outcome });
   }
 
-  /** Whether a command with this ID may be proposed at this time. Error texts differ between engines, so the log must not depend on it. */
-  hasRoom(id: string, stampMs: number, hasMemory = true): boolean {
-    return (
-      (hasMemory && this.bytes < ledgerBytesMax) ||
-      this.ids.has(id) ||
-      this.ids.size === 0 ||
-      this.hasExpiredIds(stampMs)
-    );
+  /**
+   * Whether a command with this ID may be proposed at this time, for a log whose commands run only when they are applied. Error texts
+   * differ between engines, so the log must not depend on it.
+   * @param pendingCount how many commands with IDs are proposed and not applied. Each counts as an ID of the average size.
+   */
+  hasRoom(id: string, stampMs: number, pendingCount = 0): boolean {
+    if (this.find(id, stampMs) !== undefined) return true;
+    let bytes = this.bytes + (pendingCount * this.bytes) / Math.max(1, this.ids.size);
+    if (bytes < ledgerBytesMax) return true;
+    for (const row of this.expiredRows(stampMs)) if ((bytes -= sizeOf(row)) < ledgerBytesMax) return true;
+    return false;
   }
 
   lastBatchOf(proposer: string): LedgerRow | undefined {
@@ -164,6 +181,23 @@ export class CommandLedger {
     const queues = [...this.queues].sort(([one], [other]) => one - other);
     const ids = ([] as LedgerRow[]).concat(...queues.map(([, { rows, oldest }]) => rows.slice(oldest)));
     return encodeRows(first, ids, [...this.batches.values()]);
+  }
+
+  private forgetIds(isOld: (row: LedgerRow) => boolean): void {
+    for (const [lifetimeMs, queue] of this.queues) {
+      const { rows } = queue;
+      for (let row = rows[queue.oldest]; row && isOld(row); row = rows[++queue.oldest]) {
+        this.ids.delete(row.key);
+        this.bytes -= sizeOf(row);
+      }
+      if (queue.oldest === rows.length) this.queues.delete(lifetimeMs);
+      else if (2 * queue.oldest > rows.length) [queue.rows, queue.oldest] = [rows.slice(queue.oldest), 0];
+    }
+  }
+
+  private *expiredRows(stampMs: number): Generator<LedgerRow, void, undefined> {
+    for (const { rows, oldest } of this.queues.values())
+      for (let at = oldest, row = rows[at]; row && isExpired(row, stampMs); row = rows[++at]) yield row;
   }
 
   private addBatch(row: LedgerRow): void {
@@ -207,7 +241,8 @@ function isExpired(row: LedgerRow, nowMs: number): boolean {
   return nowMs - row.atMs > row.lifetimeMs;
 }
 
-function sizeOf({ key, outcome }: LedgerRow): number {
+/** What a row counts towards {@link ledgerBytesMax}. */
+export function sizeOf({ key, outcome }: Pick<LedgerRow, "key" | "outcome">): number {
   return key.length + outcome.length + rowOverheadBytes;
 }
 

@@ -72,6 +72,8 @@ export class MachineMember<State, Commands> {
   private readonly check: CommandCheck;
   private readonly reporter: OutcomeReporter;
   private waitingReads = 0;
+  /** The commands with an ID that have found room, and have no outcome yet. */
+  private pendingIds = 0;
 
   /** Use `startMember`. @internal */
   constructor(
@@ -242,7 +244,7 @@ export class MachineMember<State, Commands> {
         if (!isStamped && !left.signal?.aborted) return this.send(name, inputOf(entry), left, propose);
         throw found;
       });
-    if (id !== undefined && !runner.ledger.hasRoom(id, stampMs ?? 0))
+    if (id !== undefined && !runner.ledger.hasRoom(id, stampMs ?? 0, this.pendingIds))
       throw definiteError(
         "too-many-requests",
         "the machine has no room for more IDs until earlier ones expire",
@@ -258,9 +260,15 @@ export class MachineMember<State, Commands> {
           : error;
       });
     }
-    const outcome = await this.check.pass(name, options, (checked) =>
-      this.gate.pass(checked, (left) => propose(entry, left)),
-    );
+    let outcome: MachineOutcome;
+    if (id !== undefined) this.pendingIds++;
+    try {
+      outcome = await this.check.pass(name, options, (checked) =>
+        this.gate.pass(checked, (left) => propose(entry, left)),
+      );
+    } finally {
+      if (id !== undefined) this.pendingIds--;
+    }
     if (outcome.kind === "returned") return outcome.value as Result;
     if (outcome.kind === "unknown") throw definiteError("version-inactive", inactive);
     if (outcome.kind === "rejected") {
