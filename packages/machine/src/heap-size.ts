@@ -21,6 +21,8 @@ export const objectHeapBytes = {
 
 /** Of a value that may be a primitive, besides the word that refers to it. */
 export function primitiveHeapBytes(value: unknown): number {
+  // V8 shares the texts of one Latin-1 character.
+  if (typeof value === "string" && value.length === 1 && value <= "\xff") return 0;
   if (typeof value === "string")
     // oxlint-disable-next-line no-control-regex -- V8 needs two bytes for each unit of a text with any other character
     return 24 + value.length * (/[^\0-\xff]/.test(value) ? 2 : 1);

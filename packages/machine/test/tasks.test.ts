@@ -195,6 +195,38 @@ test("tasks count towards the limits of the state and the heap", () => {
   assert.deepEqual(apply(state, [flood], { isHeapLow: (bytes) => bytes > 1e6 }), ["many-changes"]);
 });
 
+test("failing timers add the texts of only some errors to a full machine, and one for each other name", () => {
+  const state = newState();
+  const keys = Array.from({ length: 1000 }, (_, at) => `${at}`);
+  const setAll: Work = ({ setTimer }) => {
+    for (const key of keys) setTimer(key, { afterMs: 0, command: "often" });
+    setTimer("last", { afterMs: 1, command: "rarely" });
+  };
+  const fail = (): never => assert.fail("ж".repeat(200));
+  const code = defineMachine({
+    initial: newState().value as State,
+    commands: { often: fail, rarely: fail, setAll: (value, _: undefined, context) => setAll(context, value) },
+  });
+  const first = batchOf(state, code);
+  first.add(encodeCommand({ name: "setAll", input: undefined }));
+  commit(state, first);
+  const measure = (): number => {
+    const reader = state.checkpoint();
+    while (reader.next() !== null);
+    return reader.sizes().heapBytes;
+  };
+  const heapBytes = measure();
+  for (const nowMs of [10, 10, 10, 100_000, 100_000, 100_000]) {
+    const batch = batchOf(state, code, { nowMs, roomBytes: 0 });
+    for (let count = 0; count < 400; count++) batch.add({ kind: "fire" });
+    commit(state, batch);
+  }
+  assert.ok(measure() - heapBytes < 45_000, `${measure() - heapBytes} bytes more`);
+  const { failing, explained } = restored(state).tasks;
+  assert.deepEqual([failing.size, explained.size], [1001, 100]);
+  assert.equal(explained.get("timer/last")?.failure, "ж".repeat(200));
+});
+
 test("the end of an expired claim leaves the next one alone", () => {
   const state = newState();
   apply(state, [({ emit }) => emit("mail")]);

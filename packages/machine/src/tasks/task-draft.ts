@@ -8,6 +8,7 @@
 import { backoffMs } from "@quorate/foundation";
 import { noBytes } from "@quorate/foundation/bytes";
 import { DueQueue } from "./due-queue.ts";
+import { FailureTexts } from "./failure-texts.ts";
 import { claimMs, type Task, type TaskKind, taskBytes, taskHeapBytes } from "./task.ts";
 import type { TaskTable } from "./task-table.ts";
 
@@ -36,7 +37,6 @@ export type Claim = { readonly key: string; readonly attempts: number; readonly 
 export type TaskChanges = ReadonlyMap<string, Task | null>;
 
 const retryLimits = { firstMs: 1_000, maxMs: 3_600_000 };
-const failureLengthMax = 200;
 
 /** Collects the changes of an entry's commands and steps to a table, which stays as it is. */
 export class TaskDraft {
@@ -45,6 +45,7 @@ export class TaskDraft {
   addedBytes = 0;
   private readonly table: TaskTable;
   private readonly nowMs: number;
+  private readonly texts: FailureTexts;
   private readonly changed = new Map<string, Task | null>();
   /** Where the search for due tasks has stopped: for timers under null, and for effects by name. */
   private readonly searches = new Map<string | null, Iterator<Task, void>>();
@@ -52,6 +53,7 @@ export class TaskDraft {
   constructor(table: TaskTable, nowMs: number) {
     this.table = table;
     this.nowMs = nowMs;
+    this.texts = new FailureTexts(table.explained);
   }
 
   /** By how many bytes these changes would grow a checkpoint, or the memory. */
@@ -74,11 +76,10 @@ export class TaskDraft {
 
   /** Keeps a task for a later attempt. */
   fail(task: Task, attempts: number, failure: string): void {
-    const text = failure.slice(0, failureLengthMax).toWellFormed() || "an error without a message";
     this.put(task.key, {
       ...task,
       attempts,
-      failure: text,
+      failure: this.texts.admit(task, failure),
       dueMs: this.nowMs + backoffMs(attempts, retryLimits),
     });
   }
@@ -107,7 +108,9 @@ export class TaskDraft {
     const task = this.nextDue("effect", name, (other) => other === name, choose);
     if (task === null) return undefined;
     const attempts = task.attempts + 1;
-    const failure = task.failure ?? (attempts > 1 ? "its replica has not reported an outcome" : null);
+    const failure =
+      task.failure ??
+      (attempts > 1 ? this.texts.admit(task, "its replica has not reported an outcome") : null);
     // An effect that ends its process backs off too.
     const dueMs = nowMs + Math.max(claimMs, backoffMs(attempts, retryLimits));
     this.put(task.key, { ...task, attempts, failure, dueMs });

@@ -11,6 +11,7 @@ import { ByteWriter } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
 import type { ChangeEntry } from "../change-entry.ts";
 import { DueQueue, type Place } from "./due-queue.ts";
+import { hasFailureText } from "./failure-texts.ts";
 import { isOrdered, isRetry, kindOf, type Task, type TaskKind } from "./task.ts";
 
 const ChangeKind = { remove: 0, add: 1, defer: 2 } as const;
@@ -24,6 +25,8 @@ export class TaskTable {
   readonly failing = new Map<string, Task>();
   /** Called when a replica's entry takes the first task of a queue, and that task is due. */
   readonly onTake = new Set<(task: Task, replicaId: string) => void>();
+  /** Those of them that have kept their errors' texts. */
+  readonly explained = new Map<string, Task>();
   private readonly places = new Map<string, Place>();
   private readonly queues = { timer: new Map<string, DueQueue>(), effect: new Map<string, DueQueue>() };
 
@@ -99,6 +102,7 @@ export class TaskTable {
     queues.set(queueKey, queue);
     this.places.set(task.key, queue.add(task));
     if (task.failure !== null) this.failing.set(task.key, task);
+    if (hasFailureText(task)) this.explained.set(task.key, task);
   }
 
   private remove(key: string): Task | null {
@@ -107,6 +111,7 @@ export class TaskTable {
     const { queue, task } = place;
     this.places.delete(key);
     this.failing.delete(key);
+    this.explained.delete(key);
     queue.remove(place);
     if (queue.first === undefined) this.queues[kindOf(task)].delete(queueKeyOf(task));
     return task;

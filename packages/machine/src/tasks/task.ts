@@ -20,7 +20,7 @@ export type Task = {
   readonly dueMs: number;
   /** How often a timer has failed, or an effect was claimed. */
   readonly attempts: number;
-  /** Why the latest attempt that has ended has failed; null if none has. */
+  /** Why the latest attempt that has ended has failed; null if none has. See also `failure-texts.ts`. */
   readonly failure: string | null;
   /** The replica that has made the task, or its latest attempt. The table adds it, and checkpoints of release 0.8.0 lack it. */
   readonly replicaId?: string | undefined;
