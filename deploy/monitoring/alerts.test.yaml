@@ -255,6 +255,8 @@ tests:
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="seats",problem="stopped-wrong-version",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="b",machine="repaired",problem="stopped-other",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="orders",problem="near-limit",replica=""}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="api",problem="ids-near-limit",replica=""}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="till",problem="ids-full",replica=""}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="stuck",problem="holds-version-back",replica="x"}', values: "1x40" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="rolling",problem="holds-version-back",replica="x"}', values: "_x30 1x10" }
       - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="forgotten",problem="awaits-activation",replica=""}', values: "1x40" }
@@ -271,6 +273,8 @@ tests:
           - { labels: '{alertname="QuorateMachineTasksOverdue",machine="late"}', value: 1 }
           - { labels: '{alertname="QuorateMachineTasksFailing",machine="mail"}', value: 1 }
           - { labels: '{alertname="QuorateMachineLarge",machine="orders"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineLarge",machine="api"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineLarge",machine="till"}', value: 1 }
           - { labels: '{alertname="QuorateMachineDeployStuck",machine="stuck"}', value: 1 }
           - { labels: '{alertname="QuorateMachineDeployStuck",machine="forgotten"}', value: 1 }
           - { labels: '{alertname="QuorateMachineNotConverted",machine="former"}', value: 1 }

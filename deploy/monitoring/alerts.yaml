@@ -307,13 +307,13 @@ groups:
 
       - alert: QuorateMachineLarge
         expr: |
-          max by (job, cluster, machine) (quorate_machine_problem{problem=~"near-limit|full"}
+          max by (job, cluster, machine) (quorate_machine_problem{problem=~"(ids-)?(near-limit|full)"}
             and on (job, instance) etcd_server_has_leader == 1)
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The state of the machine {{ $labels.machine }} is near its limit, or beyond it."
-          description: "Beyond the limit, commands that grow the state are rejected. Propose commands that remove data. `quorate machine list` shows the size."
+          summary: "The state or the command IDs of the machine {{ $labels.machine }} are near their limit, or have reached it."
+          description: "At the limit, commands that grow the state or have a new ID are rejected. `quorate machine list` shows both sizes. Propose commands that remove data; for IDs, shorten idRetentionMs or see `quorate machine free-ids --help`."
 
       - alert: QuorateMachineTasksOverdue
         expr: |

@@ -58,7 +58,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     ...["list", "run", "pause", "resume", "cancel", "reschedule", "remove"].map((name) => `schedule ${name}`),
   ],
   "command-shards.test.ts": ["shards"],
-  "../quorate/machine-status.test.ts": ["machine list"],
+  "../quorate/machine-status.test.ts": ["machine list", "machine free-ids"],
   "command-machine.test.ts": ["get", "log", "activate", "retry-task", "drop-task", "remove"].map(
     (name) => `machine ${name}`,
   ),

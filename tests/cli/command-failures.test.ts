@@ -58,6 +58,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   holders: {},
   shards: {},
   "machine list": {},
+  "machine free-ids": { args: "shop --yes" },
   "machine get": { args: "shop" },
   "machine log": { args: "shop" },
   "machine activate": { args: "shop" },

@@ -29,6 +29,8 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
   quorate_lock_wait_seconds: "kind",
   quorate_lock_waiters: "kind",
   quorate_machine_failing_tasks: "machine,kind",
+  quorate_machine_id_bytes: "machine",
+  quorate_machine_id_limit_bytes: "machine",
   quorate_machine_log_batches: "machine",
   quorate_machine_overdue_tasks: "machine,kind",
   quorate_machine_problem: "machine,problem,replica",

@@ -59,6 +59,8 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
         version: 1,
         stateBytes: healthy.stateBytes,
         stateBytesMax: 64 * 2 ** 20,
+        idBytes: 0,
+        idBytesMax: 64 * 2 ** 20,
       },
       ...{ logBatches: 3, replicas: [{ replica: "web-1", version: 1, stopped: null }], problems: [] },
       tasks: { overdue: { timer: 0, effect: 0 }, failing: { timer: 0, effect: 0 } },
@@ -82,7 +84,10 @@ test("machines of a join() application with its own prefix", { timeout: 120_000 
     "machine list prints each replica and why it has stopped, and escapes names",
     async () => {
       const { stdout } = await run("machine", "list");
-      assert.match(stdout, /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +current +\d+ B of 64\.0 MB +3 +1 +ok$/m);
+      assert.match(
+        stdout,
+        /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +current +\d+ B of 64\.0 MB +0 B of 64\.0 MB +3 +1 +ok$/m,
+      );
       assert.match(
         stdout,
         /^former +1 +0\.7\.0 .* 2 +critical\n.*\n +replica web-2: version 1, stopped\n.*web-2: .*the command add.*\n.*commands are rejected.*machine activate/m,
@@ -206,4 +211,29 @@ test("the metrics and the doctor report an effect that fails", { timeout: 120_00
   const [found] = await findings();
   assert.equal(found?.title, "timers or effects of the machine shop fail");
   assert.equal(found.remedy.at(-1), "to give a task up: quorate machine drop-task shop TASK");
+});
+
+test("the list, the metrics and the doctor report IDs at their limit, and the doctor's command frees them", {
+  timeout: 180_000,
+}, async (context) => {
+  const { cluster, run, list, metrics, findings } = await replica(context, "/quorate/");
+  const code = defineMachine({ initial: {}, commands: { pay: () => new Uint8Array(1_000_000) } });
+  const shop = await cluster.machine("shop", code, { idRetentionMs: 86_400_000 });
+  const pay = (number: number) => shop.propose("pay", undefined, { id: `${number}`, timeoutMs: 60_000 });
+  for (let number = 0; number < 67; number++) await pay(number);
+  await assert.rejects(pay(67), { code: "busy", message: /"quorate machine free-ids"/ });
+  await until(async () => ((await list())[0]?.idBytes ?? 0) > 67_000_000);
+  assert.match((await run("machine", "list")).stdout, /^shop .* 63\.9 MB of 64\.0 MB .* critical$/m);
+  const lines = (await metrics()).join("\n");
+  assert.match(lines, /id_bytes\{machine="shop"\} 6700\d{4}\n.*id_limit_bytes\{machine="shop"\} 67108864/);
+  const [found] = await findings();
+  assert.equal(found?.title, "the command IDs of the machine shop have reached their limit");
+
+  const [, command = ""] = /: quorate (.*)$/.exec(found.remedy.at(-1) ?? "") ?? [];
+  assert.match((await run(...command.split(" "))).stderr, /add --yes/);
+  assert.match((await run(...command.split(" "), "--yes", "--percent=0")).stderr, /from 1 to 100/);
+  const { stdout } = await run(...command.split(" "), "--yes");
+  assert.match(stdout, /^Freed 34 of the 67 IDs of shop .*\n.* will run again\.\n$/);
+  await pay(67);
+  await until(async () => (await findings()).length === 0);
 });

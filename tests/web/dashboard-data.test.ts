@@ -104,7 +104,10 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     const { finishDeploy } = await troubledMachines(context, url);
     await browser.open(`${url}/dashboard#coordination`);
     const text = await sees("Machines", /waiting/);
-    assert.match(text, /<b>a\/"1"<\/b>\S*\[31m\S+\s+1\s+\d+ B of 64 MB\s+3 batches since the checkpoint/);
+    assert.match(
+      text,
+      /<b>a\/"1"<\/b>\S*\[31m\S+\s+1\s+\d+ B of 64 MB\s+3 batches since the checkpoint\s+0 B of 64 MB/,
+    );
     assert.match(text, /web-2 version 1 stopped\s+✕ web-2: .* has stopped on this replica/);
     assert.match(
       text,

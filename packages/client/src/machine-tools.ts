@@ -3,6 +3,7 @@
  */
 
 import { ChangeLog, readEntries } from "@quorate/coordination/change-log";
+import { type FreedIds, freeIds } from "@quorate/coordination/free-ids";
 import { escapeName } from "@quorate/coordination/key-layout";
 import { MachineKeys } from "@quorate/coordination/machine-keys";
 import {
@@ -35,12 +36,15 @@ import {
   type DecodedEntry,
   decodeBatch,
   decodeOutcomes,
+  describeFailure,
   type MachineOutcome,
   readValue,
   StateDecoder,
   type Task,
 } from "@quorate/machine";
 import { Client } from "./client.ts";
+
+export type { FreedIds };
 
 /** A command in the log. Format 1 has no index, replica or outcome. */
 export type CommandRow = {
@@ -114,7 +118,11 @@ export class MachineTools {
     const tasks = (await this.readChanges(null)).state.tasks.list();
     return tasks
       .sort((one, other) => one.dueMs - other.dueMs)
-      .map((task) => ({ ...task, input: readValue(new ByteReader(task.input)) }));
+      .map((task) => ({
+        ...task,
+        failure: describeFailure(task),
+        input: readValue(new ByteReader(task.input)),
+      }));
   }
 
   /**
@@ -128,6 +136,11 @@ export class MachineTools {
   /** Makes timers and effects that have failed due now, or at the end of a claim under which a handler may be running. */
   retryTasks(selection: TaskSelection): Promise<Retried> {
     return retryTasks(this.keys, selection, (known, observe) => this.readChanges(known, observe));
+  }
+
+  /** Forgets the oldest IDs, which have a share of the bytes, from 0 to 1. Resolves to null if there is none. `confirm` may throw to prevent it. */
+  freeIds(share: number, confirm: (planned: FreedIds) => Promise<void>): Promise<FreedIds | null> {
+    return freeIds(this.keys, share, (known) => this.readChanges(known), confirm);
   }
 
   /** The commands since the checkpoint, oldest first. */
@@ -254,7 +267,7 @@ export class MachineTools {
     const head = this.parse(stored);
     if (head.format === 1)
       throw this.failure(
-        "has the format of Quorate 0.7.0, which has no timers or effects",
+        "has the format of Quorate 0.7.0, which can only be read, and has no timers or effects",
         "convert it with quorate machine activate",
       );
     const canResume =

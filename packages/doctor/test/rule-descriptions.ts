@@ -260,8 +260,8 @@ export const ruleDescriptions: Readonly<
       "Finish the deploy or correct the migration, and run `quorate machine activate NAME`. `quorate machine list` shows a migration's error.",
     ],
     "large-machine": [
-      "The state of a machine is near its size limit, or beyond it.",
-      "Propose commands that remove data, or split the machine.",
+      "The state of a machine, or the IDs of its commands, are near their size limit or have reached it.",
+      "Propose commands that remove data, or split the machine. For IDs, shorten `idRetentionMs`, or run `quorate machine free-ids NAME`.",
     ],
     "stuck-machine-tasks": [
       "Timers or effects of a state machine fail, or are overdue.",

@@ -33,6 +33,7 @@ import {
   type LogTotals,
   machineKeys,
   stateBytesMax,
+  stateIdOf,
 } from "./machine-layout.ts";
 import type { PendingWrite } from "./stored-chunks.ts";
 
@@ -192,11 +193,13 @@ export class ChangeReplica {
   }
 
   get isCheckpointDue(): boolean {
-    const { stateBytes } = this.head.checkpoint;
+    const { stateBytes, idBytes = 0 } = this.head.checkpoint;
     const freedBytes = this.sinceCheckpoint("freedBytes");
     return (
       this.sinceCheckpoint("logBytes") >= this.dueBytes ||
       (stateBytes > stateBytesMax && freedBytes >= stateBytes - stateBytesMax) ||
+      // A replica that opens the machine loads the expired IDs too, and the status counts them while none runs.
+      idBytes - 2 * this.ledger.idUsage.bytes > Math.max(logBytesMin, stateBytes / 8) ||
       // The estimate counts a rewrite as growth, and a removal as little, so it must not keep the state from growing.
       (this.unmeasuredBytes > 0 && this.unmeasuredBytes >= this.context.memory.roomBytes)
     );
@@ -217,7 +220,7 @@ export class ChangeReplica {
   async resume({ head, tip, revision }: StoredEnds, onEntry: EntryListener): Promise<boolean> {
     const { log, context } = this;
     const next = head && context.parseHead(head);
-    if (head === null || next?.format !== 2 || next.id !== this.head.id) return false;
+    if (head === null || next?.format !== 2 || !this.continuesIn(next)) return false;
     let hasOwnTip = log.tip === tip?.text() || log.tip === next.checkpoint.tip;
     if (!hasOwnTip)
       for await (const _ of context.keys.read(
@@ -242,10 +245,12 @@ export class ChangeReplica {
   /** Follows a write of the head. Returns false if the state must be loaded instead. */
   follow(storedHead: KeyValue): boolean {
     const head = this.context.parseHead(storedHead);
-    if (head.format !== 2 || head.id !== this.head.id || checkpointPosition(head) > this.position)
+    if (head.format !== 2 || !this.continuesIn(head) || checkpointPosition(head) > this.position)
       return false;
     if ((this.context.findMisfit(head) === null) !== (this.misfit === null)) return false;
     [this.head, this.storedHead] = [head, storedHead];
+    // To load the checkpoint instead would need the memory for two states.
+    if (head.freed !== undefined) this.ledger.forgetIdsBefore(head.freed.beforeMs);
     this.charge();
     return true;
   }
@@ -268,7 +273,12 @@ export class ChangeReplica {
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
       idLifetimeMs: lifetimeOf(context.idRetentionMs),
       // A restore can repeat an index, but not the serial number of an attempt.
-      idSource: { batch: `${context.keys.id} ${serial}`, path: context.prefix, headId: this.head.id, sha256 },
+      idSource: {
+        batch: `${context.keys.id} ${serial}`,
+        path: context.prefix,
+        headId: stateIdOf(this.head),
+        sha256,
+      },
       isFull: this.head.checkpoint.stateBytes > stateBytesMax,
       ...context.memory,
       isHeapLow: (bytes) => context.coordinator.dataBudget.isHeapLow(bytes),
@@ -331,6 +341,12 @@ export class ChangeReplica {
       `${context.subject} has no memory for the migrated copy of its state, which reads and the activation of version ${machine.version} need`,
       { remedy: "raise Node's --max-old-space-size, or roll the deploy back and remove data" },
     );
+  }
+
+  /** Whether a head is of the same state. A restore can bring back IDs that were freed. */
+  private continuesIn(next: ChangeHead): boolean {
+    const { head } = this;
+    return stateIdOf(next) === stateIdOf(head) && (next.freed?.beforeMs ?? 0) >= (head.freed?.beforeMs ?? 0);
   }
 
   private sinceCheckpoint(total: keyof LogTotals): number {

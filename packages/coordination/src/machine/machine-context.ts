@@ -158,7 +158,7 @@ export class MachineContext {
     if (!this.canLoad(bytes))
       throw this.keys.stoppedError(
         "its state does not fit the client's memory budget",
-        "raise Node's --max-old-space-size",
+        `raise Node's --max-old-space-size; if "quorate machine list" shows that IDs fill it, run "quorate machine free-ids" and restart`,
       );
     this.coordinator.dataBudget.add(bytes - this.stateHeapBytes);
     this.stateHeapBytes = bytes;

@@ -96,7 +96,8 @@ export function outcomeError(
         "busy",
         `${context.subject} has no room for more IDs until earlier ones expire`,
         {
-          remedy: "use shorter IDs and smaller results, or give an id only to commands that may be repeated",
+          remedy:
+            'shorten idRetentionMs or return smaller results; "quorate machine free-ids" frees the oldest IDs now, whose repeats then run again',
           isTransient: true,
         },
       );

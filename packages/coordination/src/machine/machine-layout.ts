@@ -84,6 +84,11 @@ export type ChangeHead = CommonHead & {
   /** Whether the version `shape` is known to have a `migrate`. */
   readonly hasMigrate?: boolean;
   readonly version: number;
+  /**
+   * Set once an operator has freed the IDs from before a time of their clock. The head has got a new `id` then, for which a replica of
+   * release 0.8.0 loads the checkpoint. `stateId` is the `id` with which the state has begun.
+   */
+  readonly freed?: { readonly stateId: string; readonly beforeMs: number };
   /** `tip` names its last entry, and `nowMs` and `totals` are those after that entry. */
   readonly checkpoint: Checkpoint & {
     readonly tip: string;
@@ -188,6 +193,11 @@ export function checkpointPosition(head: MachineHead): number {
   return head.format === 1 ? head.checkpoint.batches : positionOf(head.checkpoint.tip);
 }
 
+/** Differs if the machine is created again, migrated or converted. */
+export function stateIdOf({ id, freed }: ChangeHead): string {
+  return freed?.stateId ?? id;
+}
+
 /** The IDs at a head's checkpoint. Without their own number, it counts all that is not the state. */
 export function checkpointIds({ checkpoint }: MachineHead): IdReport {
   const { bytes, stateBytes, idBytes }: Checkpoint & { readonly idBytes?: number } = checkpoint;
@@ -229,6 +239,7 @@ export function readHead(text: string): MachineHead | null {
   else if (head.format === 2) {
     const { tip, nowMs, heapBytes, totals } = head.checkpoint;
     numbers.push(head.shape, typeof tip === "string" && positionOf(tip), nowMs, heapBytes);
+    numbers.push(head.freed === undefined ? 0 : head.freed?.beforeMs);
     numbers.push(totals?.logBytes, totals?.heapBytes, totals?.freedBytes);
   } else return null;
   return numbers.every(Number.isInteger) ? head : null;

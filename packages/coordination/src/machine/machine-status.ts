@@ -6,9 +6,12 @@
 
 import { unescapeName } from "../key-layout.ts";
 import {
+  checkpointIds,
   checkpointPosition,
   describeLag,
   endOf,
+  type IdReport,
+  idBytesMax,
   type MachineHead,
   machineKeys,
   overdueMs,
@@ -44,6 +47,8 @@ export type MachineProblem = {
     | "tasks-overdue"
     | "near-limit"
     | "full"
+    | "ids-near-limit"
+    | "ids-full"
     | "unreadable";
   /** Empty if the problem is the whole machine's. */
   readonly replica: string;
@@ -65,7 +70,11 @@ export type MachineStatus = {
   /** The size of the state at the latest checkpoint. */
   readonly stateBytes: number | null;
   readonly stateBytesMax: number;
-  /** The entries since that checkpoint, each with the commands that one replica has run together. */
+  /** The size of the commands' IDs and outcomes, at the running replica with the least room for them, or else at the checkpoint. */
+  readonly idBytes: number | null;
+  /** Their limit, which is lower if that replica's memory runs out first. */
+  readonly idBytesMax: number;
+  /** The entries since the checkpoint, each with the commands that one replica has run together. */
   readonly logBatches: number | null;
   /** Its timers and effects that are overdue or have failed, as far as a running replica has reported them. */
   readonly tasks: Omit<TaskReport, "examples">;
@@ -79,6 +88,8 @@ export type Machines = { readonly machines: readonly MachineStatus[]; readonly h
 const stopCauses = ["missing-command", "wrong-version"] as const;
 const replicasMax = 500;
 const nearLimitShare = 0.8;
+/** IDs never exceed their limit. The largest result needs a 64th of it, and a report may lag by a hundredth. */
+const idsFullShare = 0.97;
 
 /** Finds the machines under a coordination prefix among the first `namesMax` names. The caller performs each read that it yields. */
 export function* scanMachines(
@@ -143,19 +154,28 @@ function statusOf(
     failing: none,
     examples: [],
   };
+  const ids = head && fullestIds(head, serving);
   return {
     name,
     format: head?.format ?? null,
     version: head?.version ?? null,
     stateBytes: head?.checkpoint.stateBytes ?? null,
     stateBytesMax,
+    idBytes: ids?.bytes ?? null,
+    idBytesMax: ids?.bytesMax ?? idBytesMax,
     logBatches: head && Math.max(0, positionAt(head, tip) - checkpointPosition(head)),
     tasks: { overdue: report.overdue, failing: report.failing },
     replicas: records.map(({ replica, version, stopped }) => ({ replica, version, stopped })),
     problems:
-      head === null
+      head === null || ids === null
         ? [...stops, critical("unreadable", "its key head is damaged, or from a later release")]
-        : [...stops, ...stateProblems(head), ...codeProblems(head, serving), ...taskProblems(report)],
+        : [
+            ...stops,
+            ...stateProblems(head),
+            ...idProblems(ids),
+            ...codeProblems(head, serving),
+            ...taskProblems(report),
+          ],
   };
 }
 
@@ -169,6 +189,24 @@ function* stateProblems({ format, checkpoint }: MachineHead): Generator<MachineP
       "not-converted",
       "it has the format of Quorate 0.7.0, so commands are rejected; to convert it, run quorate machine activate",
     );
+}
+
+function fullestIds(head: MachineHead, serving: readonly ReplicaRecord[]): IdReport {
+  const reports = serving.flatMap(({ ids }) => ids ?? []);
+  return reports.sort((one, other) => shareOf(other) - shareOf(one))[0] ?? checkpointIds(head);
+}
+
+function shareOf({ bytes, bytesMax }: IdReport): number {
+  return bytes / Math.max(1, bytesMax);
+}
+
+function* idProblems(ids: IdReport): Generator<MachineProblem> {
+  const share = shareOf(ids);
+  const limit = ids.bytesMax < idBytesMax ? "the memory that a replica has left for them" : "their limit";
+  const use = `the IDs of its commands use ${Math.floor(100 * share)} % of ${limit}`;
+  if (share >= idsFullShare)
+    yield critical("ids-full", `${use}, so new ones may be rejected; see quorate machine free-ids --help`);
+  else if (share >= nearLimitShare) yield warning("ids-near-limit", use);
 }
 
 function* codeProblems(head: MachineHead, serving: readonly ReplicaRecord[]): Generator<MachineProblem> {

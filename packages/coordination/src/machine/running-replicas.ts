@@ -15,7 +15,13 @@ import { type KeyChange, Mirror } from "../mirror.ts";
 import type { LeaseUse } from "../shared-leases.ts";
 import { type MachineContext, probeEveryMs } from "./machine-context.ts";
 import { stopCauseOf } from "./machine-keys.ts";
-import { machineKeys, type ReplicaRecord, readReplicaRecord, type TaskReport } from "./machine-layout.ts";
+import {
+  type IdReport,
+  machineKeys,
+  type ReplicaRecord,
+  readReplicaRecord,
+  type TaskReport,
+} from "./machine-layout.ts";
 
 /** A replica's record, and when this replica first saw the record, by the monotonic clock. */
 export type RunningReplica = ReplicaRecord & {
@@ -47,6 +53,7 @@ export class RunningReplicas {
   private misfit: ClientError | null = null;
   private migrationFailure: string | null = null;
   private tasks: TaskReport | undefined;
+  private ids: IdReport | undefined;
   private readonly byKey = new Map<string, RunningReplica>();
   /** Aborted when the record should be written again. */
   private outdated = new AbortController();
@@ -88,6 +95,12 @@ export class RunningReplicas {
   noteTasks(report: TaskReport | undefined): void {
     if (JSON.stringify(report) !== JSON.stringify(this.tasks)) this.publish();
     this.tasks = report;
+  }
+
+  /** Reports the size and the limit of the IDs. */
+  noteIds(report: IdReport): void {
+    this.ids = report;
+    this.publish();
   }
 
   /** Requests another write of this replica's record. */
@@ -188,6 +201,7 @@ export class RunningReplicas {
       commands: Object.fromEntries(names),
       ...(effectNames.length > 0 && { effects: effectNames }),
       ...(this.tasks && { tasks: this.tasks }),
+      ...(this.ids && { ids: this.ids }),
       migrationFailure: this.migrationFailure,
       stopped: stopped?.message ?? null,
       stopCause: stopped && stopCauseOf(stopped),

@@ -31,6 +31,7 @@ import { explain } from "../errors.ts";
 import type { AppliedEntry } from "./applied-entry.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { HeadWriter } from "./head-writer.ts";
+import { reportIds } from "./id-report.ts";
 import { type LocalState, LogFollower } from "./log-follower.ts";
 import { migratesToOf } from "./machine-code.ts";
 import { MachineContext } from "./machine-context.ts";
@@ -175,6 +176,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     }
     machine.register();
     machine.tasks.start();
+    void reportIds(context, machine.follower, machine.replicas);
     machine.reported = "";
     machine.reportMisfit();
     onAbort(context.serving, () => context.lifetime.aborted || context.report(context.serving.reason));

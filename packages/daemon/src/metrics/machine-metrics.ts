@@ -49,6 +49,16 @@ export class MachineMetrics implements PlugIn {
       ({ stateBytesMax }) => stateBytesMax,
     );
     gauge(
+      "quorate_machine_id_bytes",
+      "The size of the IDs and outcomes that a machine keeps to recognize repeated commands.",
+      ({ idBytes }) => idBytes,
+    );
+    gauge(
+      "quorate_machine_id_limit_bytes",
+      "The size of a machine's IDs at which new ones are rejected. It is lower if a replica's memory runs out first.",
+      ({ idBytesMax }) => idBytesMax,
+    );
+    gauge(
       "quorate_machine_log_batches",
       "Batches of commands since a machine's latest checkpoint.",
       ({ logBatches }) => logBatches,
@@ -77,7 +87,7 @@ export class MachineMetrics implements PlugIn {
       );
     metricSet.gauge(
       "quorate_machine_problem",
-      "1 for each current problem of a machine. The problem is stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, tasks-fail, tasks-overdue, near-limit, full or unreadable.",
+      "1 for each current problem of a machine. The problem is stopped-missing-command, stopped-wrong-version, stopped-other, holds-version-back or migration-fails, or without a replica awaits-activation, not-converted, tasks-fail, tasks-overdue, near-limit, full, ids-near-limit, ids-full or unreadable.",
       () => this.machines().flatMap(problemSeries),
     );
   }

@@ -20,7 +20,7 @@ import { table } from "./tables.ts";
 
 /** Each takes four requests. */
 const machinesMax = 50;
-const head = ["Name", "Active version", "State", "Replicas", "Problems"];
+const head = ["Name", "Active version", "State", "Command IDs", "Replicas", "Problems"];
 
 /** Reads through the gateway. @throws ApiError */
 export function fetchMachines(readable: ReadableKeys, prefix: string): Promise<Machines> {
@@ -56,7 +56,8 @@ export function machineList({ machines, hasMore }: Machines): Child {
 }
 
 function cellsOf(machine: MachineStatus): readonly Child[] {
-  const { name, version, stateBytes, stateBytesMax, logBatches, replicas, problems } = machine;
+  const { name, version, stateBytes, stateBytesMax, idBytes, idBytesMax, logBatches, replicas, problems } =
+    machine;
   return [
     textOf(name),
     String(version ?? ""),
@@ -68,6 +69,7 @@ function cellsOf(machine: MachineStatus): readonly Child[] {
         `${logBatches} ${logBatches === 1 ? "batch" : "batches"} since the checkpoint`,
       ),
     ],
+    idBytes !== null && `${sizeText(idBytes)} of ${sizeText(idBytesMax)}`,
     replicas.length === 0
       ? quiet("none")
       : replicas.map((one) =>

@@ -20,6 +20,11 @@ const shrink = [
   "keep large values outside the machine, or split it into several machines",
 ];
 
+const makeRoom = [
+  "shorten idRetentionMs, or return smaller results; if the limit is below 64 MiB, raise Node's --max-old-space-size",
+  "to free the oldest IDs now, whose repeats then run again: quorate machine free-ids NAME",
+];
+
 /** By the metric's label `problem`, worst first. Any other kind is ignored. */
 const advice: Readonly<Record<string, Advice>> = {
   "stopped-missing-command": (machine, replicas) => ({
@@ -77,6 +82,20 @@ const advice: Readonly<Record<string, Advice>> = {
     title: `the state of ${machine} is near its limit`,
     cause: "beyond the limit, commands that would grow the state are rejected",
     remedy: shrink,
+  }),
+  "ids-full": (machine) => ({
+    rule: "large-machine",
+    severity: "critical",
+    title: `the command IDs of ${machine} have reached their limit`,
+    cause: "commands with a new id are rejected with busy until earlier IDs expire",
+    remedy: makeRoom,
+  }),
+  "ids-near-limit": (machine) => ({
+    rule: "large-machine",
+    severity: "warning",
+    title: `the command IDs of ${machine} are near their limit`,
+    cause: "at the limit, commands with a new id are rejected with busy",
+    remedy: makeRoom,
   }),
   "tasks-fail": (machine) => ({
     rule: "stuck-machine-tasks",
@@ -143,7 +162,9 @@ export function machineProblems({ responding }: Cluster): readonly Draft[] {
         const { remedy, ...rest } = adviceFor(`the machine ${name}`, replicasText(replicas));
         // Any client chooses the name, so only a harmless one goes into a command.
         const word = /^\w[\w.-]*$/.test(name ?? "") ? (name ?? "") : "NAME";
-        const steps = remedy.map((step) => step.replace(/(?<=activate |retry-task |drop-task )NAME/, word));
+        const steps = remedy.map((step) =>
+          step.replace(/(?<=activate |free-ids |retry-task |drop-task )NAME/, word),
+        );
         return {
           ...rest,
           confidence: "high",

@@ -1,5 +1,5 @@
 /**
- * `machine list|get|log|activate|retry-task|drop-task|remove`: the state machines that an application runs with `cluster.machine`.
+ * `machine list|get|log|activate|retry-task|drop-task|free-ids|remove`: the state machines that an application runs with `cluster.machine`.
  * None needs its code.
  */
 
@@ -19,9 +19,10 @@ import {
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { confirm } from "../confirmation.ts";
-import { duration, text, toggle } from "../flags.ts";
+import { duration, integer, text, toggle } from "../flags.ts";
 import { dataExcerpt, printData } from "../output/plain-data.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
+import { freeIds } from "./machine-ids.ts";
 import { countText, selectionOf, showDropped, showRetried, showTasks } from "./machine-tasks.ts";
 import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
 
@@ -35,7 +36,8 @@ const columns: readonly Column<MachineStatus>[] = [
   { title: "MACHINE", cell: ({ name }) => name },
   { title: "VERSION", isNumber: true, cell: ({ version }) => String(version ?? "-") },
   { title: "FORMAT", cell: ({ format }) => (format === null ? "-" : format === 1 ? "0.7.0" : "current") },
-  { title: "STATE", cell: sizeText },
+  { title: "STATE", cell: (one) => sizeText(one.stateBytes, one.stateBytesMax) },
+  { title: "IDS", cell: (one) => sizeText(one.idBytes, one.idBytesMax) },
   { title: "LOG", isNumber: true, cell: ({ logBatches }) => String(logBatches ?? "-") },
   { title: "REPLICAS", isNumber: true, cell: ({ replicas }) => String(replicas.length) },
 ];
@@ -53,7 +55,8 @@ export function addMachineCommands(program: Command, io: CommandIo): void {
     usage: "",
     summary: "list the state machines, with their versions, sizes, replicas and problems",
     details: `VERSION is the active version. FORMAT is 0.7.0 for a machine of that release, which can only be read until it is converted. STATE is the size at the latest
-checkpoint, and LOG counts the batches of commands since then. Each replica that has the machine open follows, with the newest version of its code. A replica that has died is listed
+checkpoint, and LOG counts the batches of commands since then. IDS is the size of the commands' IDs and outcomes. Its limit is lower if a
+replica's memory runs out first. Each replica that has the machine open follows, with the newest version of its code. A replica that has died is listed
 until its lease expires.`,
     examples: ["quorate machine list", "quorate machine list -w json"],
     flags: prefixFlags,
@@ -209,6 +212,21 @@ asks for confirmation.`,
   });
   defineCommand(group, io, {
     ...named,
+    name: "free-ids",
+    summary: "forget the oldest IDs of a machine's commands, to make room for new ones",
+    details: `A command that is repeated with a freed ID will run again. The other IDs last as long as before. Use it when commands fail with
+busy because the IDs are full, or when they keep a replica from opening the machine. It needs no running replica, and commands continue meanwhile.`,
+    examples: ["quorate machine free-ids shop", "quorate machine free-ids shop --percent 20 --yes"],
+    flags: {
+      percent: integer("number", 50, "the share of the IDs' size to free"),
+      yes: toggle("do not ask for confirmation"),
+      ...prefixFlags,
+    },
+    run: (input, context) =>
+      withMachine(input, context, (machine, name) => freeIds(io, context, [machine, name], input.flags)),
+  });
+  defineCommand(group, io, {
+    ...named,
     name: "remove",
     summary: "delete a machine with its state",
     details: `Deletes all of the machine's keys at once. It fails while a replica has the machine open. Code that opens the machine later
@@ -329,8 +347,8 @@ function logLine(row: CommandRow, showsInput: boolean): LogLine {
   };
 }
 
-function sizeText({ stateBytes, stateBytesMax }: MachineStatus): string {
-  return stateBytes === null ? "-" : `${bytesText(stateBytes, 1024)} of ${bytesText(stateBytesMax, 1024)}`;
+function sizeText(bytes: number | null, bytesMax: number): string {
+  return bytes === null ? "-" : `${bytesText(bytes, 1024)} of ${bytesText(bytesMax, 1024)}`;
 }
 
 function colourOf({ problems }: MachineStatus): RowColour {
