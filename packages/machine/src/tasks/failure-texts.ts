@@ -38,7 +38,7 @@ export class FailureTexts {
     const { stored, added } = this;
     const count = stored.size + added.length - Number(stored.has(key));
     const isOnlyOfName = (): boolean =>
-      !added.includes(name) && !stored.values().some((one) => one.name === name && one.key !== key);
+      !added.includes(name) && ![...stored.values()].some((one) => one.name === name && one.key !== key);
     if (count >= 2 * textsMax || (count >= textsMax && !isOnlyOfName())) return omittedFailure;
     if (!stored.has(key)) added.push(name);
     return message.slice(0, lengthMax).toWellFormed() || "an error without a message";
