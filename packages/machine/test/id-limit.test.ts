@@ -104,7 +104,13 @@ test("ledger: the oldest IDs are freed whatever their lifetimes, and the others 
   assert.deepEqual(ledger.oldestIds(0.5), { count: 5, bytes: 585, heapBytes: 2585, beforeMs: 4001 });
   ledger.forgetIdsBefore(4001);
   ledger.advance(5000 + outcomeLifetimeMs);
-  assert.equal([..."0123456789"].filter((id) => ledger.find(id)).join(""), "56789");
+  assert.equal(
+    "0123456789"
+      .split("")
+      .filter((id) => ledger.find(id))
+      .join(""),
+    "56789",
+  );
   ledger.forgetIdsBefore(ledger.oldestIds(1).beforeMs);
   assert.equal(ledger.idUsage.bytes, 0);
 });
