@@ -7,5 +7,5 @@ export function revisionNote({ bumpRevision }: { readonly bumpRevision?: number 
     return "revisions: continue above the time in microseconds when the cluster starts, so fencing tokens keep rising; the history is kept";
   return bumpRevision === 0
     ? "revisions: not bumped. Later revisions and fencing tokens of the old cluster are issued again"
-    : `revisions: bumped by ${bumpRevision} and compacted, so watchers must read again`;
+    : `revisions: bumped by ${bumpRevision} and compacted, so watchers must read again. Fencing tokens repeat if the old cluster got further, as after an import; without --bump-revision they keep rising`;
 }
