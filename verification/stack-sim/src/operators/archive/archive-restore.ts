@@ -12,6 +12,7 @@ import type { Round, Workload } from "../../run/round.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
 import { retire } from "../provisioning.ts";
 import { grow } from "../recovery/disaster.ts";
+import { isEndOfSkip } from "../recovery/key-transfer.ts";
 import { addressOf, clusterNames, startFounder } from "../recovery/new-cluster.ts";
 import { createDataDirectory } from "../recovery/offline-tools.ts";
 import { orOperationError } from "../recovery/snapshot-contents.ts";
@@ -89,13 +90,13 @@ class RestoredCluster {
     const report = await this.restore(machine, dataDir, target);
     // A request of the lost cluster may have arrived late, but none can since the restore.
     const kept = target ?? (await this.spans()).at(-1)?.to.revision ?? 0;
-    if (report !== null && report.revision !== kept)
-      round.fail("XV1", `a restore of revision ${kept} reports revision ${report.revision}`);
     if (target === null && kept < confirmed)
       round.fail("XV3", `revision ${confirmed} was reported as archived, but the archive ends at ${kept}`);
     await startFounder({ round, token: clusterNames(round).token }, machine, dataDir, [machine]);
     const client = this.connect();
     const { keys, revision } = await round.insist(() => readKeys(client, round.prefix));
+    if (report !== null && report.revision !== kept && !isEndOfSkip(round, kept, report.revision, keys))
+      round.fail("XV1", `a restore of revision ${kept} reports revision ${report.revision}`);
     const { raftTerm } = await round.insist(() => client.maintenance.status({ endpoint: machine.clientUrl }));
     if (revision <= this.used.revision || raftTerm <= this.used.term)
       round.fail(

@@ -8,7 +8,7 @@ import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { keyFilesOf } from "../encryption/key-files.ts";
-import { importsOf } from "../recovery/key-transfer.ts";
+import { isEndOfSkip } from "../recovery/key-transfer.ts";
 import { differenceToCluster, WriteLedger, writeKeys } from "../recovery/write-ledger.ts";
 import { ArchiveCopy, archiveInvariants } from "./archive-copy.ts";
 import { addArchiveSecret, archiveMs, bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
@@ -146,14 +146,15 @@ class Auditor {
         `the export of ${JSON.stringify(target)} has revision ${revision}, ${text}`,
       );
     round.mark(target instanceof Date ? "time exported" : "revision exported");
-    // A revision that an import has skipped is exported as the end of the skip, which must have the same keys.
-    const hasImported = importsOf(round).untilMs > 0;
     if (target instanceof Date) {
       const endMs = target.getTime() + this.wallTime().errorMs + 1;
       const late = this.writes.find((write) => write.revision <= revision && write.sentAtMs > endMs);
       if (late !== undefined)
         fail(`but revision ${late.revision} was written ${Math.round(late.sentAtMs - endMs)} ms later`);
-    } else if (revision !== target && !(revision > target && hasImported)) fail("which was not requested");
+    } else if (revision !== target) {
+      const hasWrite = this.writes.some((write) => write.revision >= target && write.revision <= revision);
+      if (hasWrite || !isEndOfSkip(round, target, revision, keys)) fail("which was not requested");
+    }
     for (const one of new Set([revision, target instanceof Date ? revision : target])) {
       const difference =
         this.ledger.differenceTo(keys, one) ?? (await differenceToCluster(round, this.client, keys, one));

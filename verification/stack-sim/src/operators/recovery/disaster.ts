@@ -114,6 +114,7 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
     token: names.token,
     bump: isTooSmall ? null : bump,
   };
+  if (scene.bump !== bump) round.note("taking the default bump, because an import has run");
   let recovery: Recovery;
   if (backup !== null) recovery = await restore(scene, backup);
   else if (way === "force") recovery = await forceNewCluster(scene, survivor);

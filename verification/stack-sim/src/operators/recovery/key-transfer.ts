@@ -17,6 +17,17 @@ export function importsOf(round: Round): { untilMs: number } {
   return round.remember("imports", () => ({ untilMs: Number.NEGATIVE_INFINITY }));
 }
 
+/** Whether an import may have skipped a revision, so that the archive gives the end of the skip, with these keys. */
+export function isEndOfSkip(
+  round: Round,
+  requested: number,
+  revision: number,
+  keys: readonly { readonly modRevision: number }[],
+): boolean {
+  const hasImported = importsOf(round).untilMs > 0;
+  return hasImported && revision > requested && keys.every(({ modRevision }) => modRevision < requested);
+}
+
 /** Runs one transfer at a random time. Failed steps are repeated, as their error messages advise. */
 export async function transferKeys(round: Round, application: Application): Promise<void> {
   const { random } = round;
