@@ -1,6 +1,7 @@
 /** The timers and effects of `cluster.machine`, and `idRetentionMs`, on whole servers in virtual time. */
 
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import {
   ClientError,
   defineMachine,
@@ -63,7 +64,7 @@ function alarms(by = "a", rings: (key: string) => void = () => undefined) {
 type Alarms = ReturnType<typeof alarms>;
 const hourMs = 3_600_000;
 
-async function setUp(rig: Rig) {
+async function setUp(rig: Rig, seams: { random?: () => number } = {}) {
   const { endpoints } = await rig.start();
   const errors: string[] = [];
   const onError = (error: Error) => void errors.push(error.message);
@@ -72,7 +73,7 @@ async function setUp(rig: Rig) {
     code = alarms(),
     urls = endpoints,
   ) => {
-    const client = await rig.connect({ endpoints: urls });
+    const client = await rig.connect({ endpoints: urls, ...seams });
     const machine = await client.machine("alarms", code, { onError, ...options });
     const rung = () => machine.read((state) => state.rung);
     return { client, machine, rung, keys: async () => (await rung()).map(({ key }) => key) };
@@ -356,6 +357,61 @@ simulatedTest(
     await rig.until(async () => (await status()).problems.length === 0);
   },
 );
+
+/** A client with a simulation's random numbers emits no warnings. */
+const withWarnings = { random: Math.random };
+
+/** Collects the texts of the process's warnings until the test ends. */
+function noteWarnings(rig: Rig): string[] {
+  const texts: string[] = [];
+  const warn = mock.method(process, "emitWarning", (text: unknown) => void texts.push(String(text)));
+  rig.after(() => warn.mock.restore());
+  return texts;
+}
+
+simulatedTest("an effect that no replica can handle gives each replica one warning", async (rig) => {
+  const { open, wait } = await setUp(rig, withWarnings);
+  const warnings = noteWarnings(rig);
+  const { machine } = await open();
+  await open({ effects: { mail: () => wait(25_000) } });
+  await machine.propose("send", ["sms", "sms", ...Array(17).fill("mail")]);
+  await wait(9_000);
+  assert.deepEqual(warnings, []);
+  await wait(15_000);
+  assert.equal(warnings.length, 2);
+  for (const text of warnings) assert.match(text, /no running replica has the handler sms; add it/);
+});
+
+simulatedTest("timers and retries go on after a start with a clock that was a day ahead", async (rig) => {
+  const { open, endpoints, tools, wait } = await setUp(rig, withWarnings);
+  const warnings = noteWarnings(rig);
+  const { clock } = rig;
+  const wrong = await rig.connect({
+    endpoints,
+    clock: {
+      now: () => clock.now(),
+      setTimer: (callback, delayMs) => clock.setTimer(callback, delayMs),
+      wallNow: () => clock.wallNow() + 24 * hourMs,
+    },
+  });
+  const aheadMs = await (await wrong.machine("alarms", alarms())).propose("set", { kept: 5_000 });
+  await wrong.close();
+  let calls = 0;
+  const { machine, rung } = await open({ effects: { mail: () => assert.ok(++calls > 1) } });
+  const startMs = await machine.propose("set", { soon: 1_000 });
+  await machine.propose("send", ["a"]);
+  // Commands without a pause must not hold the time back.
+  for (const endMs = clock.now() + 200; clock.now() < endMs;) await machine.propose("fill", 0);
+  assert.ok((await machine.propose("set", {})) > startMs + 170);
+  await wait(6_000);
+  assert.deepEqual([await tools.readTasks(), calls], [[], 2]);
+  const [soon, kept] = await rung();
+  assert.ok(
+    startMs >= aheadMs && Number(soon?.nowMs) >= startMs + 1_000 && Number(kept?.nowMs) >= aheadMs + 5_000,
+  );
+  assert.ok((await machine.propose("set", {})) < startMs + 6_000, "the clock catches up");
+  assert.match(warnings.join(), /the nowMs of machine "alarms" is 86\d{3} s ahead of the clock/);
+});
 
 simulatedTest("an effect keeps its ID through a failure, a timeout and a kill", async (rig) => {
   const { open, errors, untilDone, wait } = await setUp(rig);

@@ -16,6 +16,10 @@ import type { RunningReplica, RunningReplicas } from "./running-replicas.ts";
 /** A check of the members' time. `errorMs` is null if they do not report it. */
 type Check = { readonly atMs: number; readonly wallMs: number; readonly errorMs: number | null };
 
+/** A machine's time that is further ahead than this advances at that rate, so that timers go on firing while the clocks catch up. */
+const stallMsMax = 1_000;
+const slewRate = 0.9;
+
 /** Supplies the time for a replica's commands, and checks its clock against the cluster's. */
 export class ClusterClock {
   private readonly context: MachineContext;
@@ -25,6 +29,8 @@ export class ClusterClock {
   private doubtedSinceMs: number | null = null;
   /** What is added to a test's fake `Date`, so that it is not behind the machine's time. */
   private fakeLagMs = 0;
+  /** The machine's latest `nowMs`, and a value that it has had at a time of the monotonic clock. */
+  private machine = { nowMs: 0, fromMs: 0, atMs: 0, isAhead: false };
 
   constructor(context: MachineContext, replicas: RunningReplicas) {
     this.context = context;
@@ -77,14 +83,15 @@ export class ClusterClock {
     const { coordinator, subject } = this.context;
     const [wallMs, nowMs] = [coordinator.wallMs(), coordinator.clock.now()];
     const errorMs = this.isTestTime ? null : (this.latest?.errorMs ?? null);
-    if (errorMs !== null) return Math.max(1, wallMs - errorMs);
+    if (errorMs !== null) return Math.max(1, this.slew(wallMs - errorMs));
     // A record's time plus its age here is a lower bound of that replica's clock.
     const others = this.replicas.serving.filter(({ isSelf }) => !isSelf);
     const clockOf = (one: RunningReplica): number => one.wallMs + nowMs - one.seenMs;
     const agreedMs = Math.floor(majorityTimeMs([wallMs, ...others.map(clockOf)]));
     if (wallMs <= agreedMs + clockSkewMsMax) {
       this.rest();
-      return Math.max(1, wallMs + (this.hasFakeDate ? this.fakeLagMs : 0), agreedMs);
+      const ownMs = this.hasFakeDate ? wallMs + this.fakeLagMs : this.slew(wallMs);
+      return Math.max(1, ownMs, agreedMs);
     }
     if (this.doubtedSinceMs === null) this.replicas.publish();
     const sinceMs = (this.doubtedSinceMs ??= nowMs);
@@ -102,11 +109,16 @@ export class ClusterClock {
   estimateMs(): number {
     const wallMs = this.context.coordinator.wallMs();
     if (this.hasFakeDate) return wallMs + this.fakeLagMs;
-    return wallMs - (this.isTestTime ? 0 : (this.latest?.errorMs ?? 0));
+    return this.slew(wallMs - (this.isTestTime ? 0 : (this.latest?.errorMs ?? 0)));
   }
 
   /** Called when the state has changed. A fake `Date` often begins in the past, and timers must follow it although `nowMs` never goes back. */
   noteState({ nowMs, tasks }: LocalState): void {
+    const { machine } = this;
+    // To begin anew at each entry would lose the time that entries take.
+    if (nowMs < machine.nowMs || nowMs > this.slewedMs())
+      this.machine = { nowMs, fromMs: nowMs, atMs: this.context.coordinator.clock.now(), isAhead: false };
+    else machine.nowMs = nowMs;
     if (tasks.size > 0 && this.hasFakeDate)
       this.fakeLagMs = Math.max(this.fakeLagMs, nowMs - this.context.coordinator.wallMs());
   }
@@ -120,6 +132,25 @@ export class ClusterClock {
   get hasFakeDate(): boolean {
     const { clock, caller } = this.context.coordinator;
     return caller.settings.isEmbedded === true && hasFakeDate(clock);
+  }
+
+  /** Returns a clock's time, unless another clock has taken the machine's time beyond it. */
+  private slew(clockMs: number): number {
+    const { context, machine } = this;
+    const aheadMs = machine.nowMs - clockMs;
+    // Two replicas' clocks may differ by this much without being corrected.
+    if (aheadMs > 2 * clockSkewMsMax && !this.isCheckDue)
+      context.warn(
+        "time ahead",
+        `the nowMs of ${context.subject} is ${Math.round(aheadMs / 1000)} s ahead of the clock, because a clock is or was wrong; it never goes back, so it and the timers run ${Math.round(100 * (1 - slewRate))} % slower until the clock has caught up; synchronize the clocks`,
+      );
+    machine.isAhead ||= aheadMs > stallMsMax;
+    return machine.isAhead ? Math.max(clockMs, this.slewedMs()) : clockMs;
+  }
+
+  private slewedMs(): number {
+    const { fromMs, atMs } = this.machine;
+    return fromMs + Math.floor(slewRate * (this.context.coordinator.clock.now() - atMs));
   }
 
   /** The `clock` option, or a fake `Date`, is unrelated to the members' time. */

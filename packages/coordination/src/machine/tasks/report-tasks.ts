@@ -1,6 +1,6 @@
 /**
  * Puts a machine's overdue and failing tasks into the newest replica's record. Operators' tools and a member's metrics then need not load
- * the state, and healthy tasks cost no write.
+ * the state, and healthy tasks cost no write. Every replica warns of tasks that none can run.
  */
 
 import { DueQueue, kindOf, type Task, type TaskTable } from "@quorate/machine";
@@ -17,16 +17,37 @@ export async function reportTasks(deps: TaskDeps): Promise<void> {
   const { clock } = context.coordinator;
   const findTable = (): TaskTable | null => {
     const table = usableState(deps)?.tasks ?? null;
-    return table !== null && table.size > 0 && replicas.serving.at(-1)?.isSelf === true ? table : null;
+    return table !== null && table.size > 0 ? table : null;
   };
   let [nextMs, hasReported] = [Number.NEGATIVE_INFINITY, false];
   // Each entry and each regular probe of the log checks this.
   while (await context.until(() => (findTable() === null ? hasReported : clock.now() >= nextMs))) {
     const table = findTable();
-    const report = table && reportOf(table, deps);
+    if (table !== null) warnOfUnrunnable(table, deps);
+    const report = table !== null && replicas.serving.at(-1)?.isSelf === true ? reportOf(table, deps) : null;
     replicas.noteTasks(report ?? undefined);
     [nextMs, hasReported] = [clock.now() + everyMs, report !== null];
   }
+}
+
+/** A replica with the code may be about to start, so only overdue tasks count. */
+function warnOfUnrunnable(table: TaskTable, deps: TaskDeps): void {
+  const { context, replicas } = deps;
+  // A list without this replica is outdated.
+  if (!replicas.isRunning(context.keys.id)) return;
+  const untilMs = machineTimeMs(deps) - overdueMs;
+  for (const [kind, need, remedy] of [
+    ["timer", "command", "deploy code that has it"],
+    ["effect", "handler", "add it to the option effects"],
+  ] as const)
+    for (const { first } of table.queuesOf(kind).values()) {
+      if (first === undefined || first.dueMs > untilMs) continue;
+      if (replicas.serving.some((one) => canRun(one, kind, first.name))) continue;
+      context.warn(
+        `${need} ${first.name}`,
+        `${kind}s of ${context.subject} are waiting, because no running replica has the ${need} ${first.name}; ${remedy}, or remove them with quorate machine drop-task`,
+      );
+    }
 }
 
 function reportOf(table: TaskTable, deps: TaskDeps): TaskReport | null {
