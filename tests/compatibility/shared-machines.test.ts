@@ -131,3 +131,32 @@ test("timers pass between 0.8.0 and this checkout, and keep their effects' IDs t
   await runUntil(released, [], () => ids.size === 2);
   assert.deepEqual(new Set(ids.keys()), new Set(["old", "new"]));
 });
+
+test("the tasks of two broken replicas of this checkout reach an older replica of 0.8.0", async (context) => {
+  const released = await releasedLibrary();
+  const endpoints = await serveOne(context);
+  await using oldClient = await released.connect({ endpoints });
+  await using client = await current.connect({ endpoints });
+  await using otherClient = await current.connect({ endpoints });
+  const sent: unknown[] = [];
+  const open = (library: typeof current, at: typeof client) => {
+    const check = (): void => assert.equal(library, released);
+    const code = library.defineMachine({
+      initial: { expired: 0 },
+      commands: {
+        place(_, order: number, { setTimer, emit }) {
+          setTimer(`${order}`, { afterMs: 0, command: "expire" });
+          emit("mail", order);
+        },
+        expire: (state) => (check(), state.expired++),
+      },
+    });
+    const mail = (order: unknown) => (check(), sent.push(order));
+    return at.machine("shop", code, { effects: { mail }, onError: () => undefined });
+  };
+  const old = await open(released, oldClient);
+  const broken = [await open(current, client), await open(current, otherClient)];
+  await Promise.all(broken.map((shop, order) => shop.propose("place", order)));
+  await until(async () => sent.length === 2 && (await old.read(({ expired }) => expired)) === 2);
+  assert.deepEqual(sent.toSorted(), [0, 1]);
+});

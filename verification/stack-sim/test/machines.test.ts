@@ -40,6 +40,7 @@ test("default campaigns run checkpoints, reloads, deploys, restores and tasks of
       "handler throws",
       "handler hangs",
       "effect delivered again",
+      "effect left a broken replica",
       "task dropped",
       "task waited for its code",
     ],

@@ -68,7 +68,7 @@ async function open(
   isComplete = false,
 ): Promise<Session> {
   for (; ; await round.sleep(200)) {
-    const session = await deploys.open(replica, deploys.draw(hasMigrate, isComplete));
+    const session = await deploys.open(replica, deploys.draw(hasMigrate, isComplete), isComplete);
     if (session !== null) return session;
   }
 }
@@ -135,12 +135,20 @@ async function completeDeploy(scene: Scene, mixed: readonly Session[]): Promise<
   return sessions;
 }
 
-/** Waits until the machine has no task. It deploys the code that one lacks, and moves the clocks past long delays and lost claims. */
+/**
+ * Waits until the machine has no task, while broken replicas go on running. It deploys the code that the healthy ones lack, and moves the
+ * clocks past long delays and lost claims.
+ */
 async function finishTasks(scene: Scene, sessions: readonly Session[], session: Session): Promise<void> {
   const { round, tasks, wall } = scene;
   const { replica } = session;
   const tools = new MachineTools(replica.client, round.prefix, machineName);
-  const known = new Set(sessions.flatMap(({ release }) => [...release.names, ...release.handlers]));
+  const known = new Set(
+    sessions.flatMap(({ release, replica: one }) => [
+      ...release.names,
+      ...(tasks.isBroken(one) ? [] : release.handlers),
+    ]),
+  );
   let isComplete = false;
   await untilHealed(round, "XP81", async () =>
     tasks.hasRunningHandler ? "a handler's signal is not aborted" : null,

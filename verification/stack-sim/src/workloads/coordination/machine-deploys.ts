@@ -69,8 +69,8 @@ export class MachineDeploys {
     return isPending && this.activatesEarly && this.round.random.chance(700_000);
   }
 
-  /** Resolves to null if the cluster has failed. */
-  async open(replica: Replica, release: Release): Promise<Session | null> {
+  /** Resolves to null if the cluster has failed. `isRepaired` makes the handlers work even on a broken replica. */
+  async open(replica: Replica, release: Release, isRepaired = false): Promise<Session | null> {
     const { round } = this;
     const { number, version, machine, names, idRetentionMs } = release;
     let [isOpen, stops] = [false, 0];
@@ -86,7 +86,7 @@ export class MachineDeploys {
       if (isOpen && failures === 0 && !leases.hasAnyLapsed) round.failUnlessRolledBack("XP77", text);
     };
     this.mayBeMigrated ||= !this.hasOpened && version >= migratingVersion;
-    const effects = this.tasks.handlersOf(replica, release);
+    const effects = this.tasks.handlersOf(replica, release, !isRepaired && this.tasks.isBroken(replica));
     const opening = replica.client.machine(machineName, machine, { onError, effects, idRetentionMs });
     const opened = await replica.attempt("machine", opening, ["busy", "machine-stopped"]);
     if (opened.kind !== "ok") {

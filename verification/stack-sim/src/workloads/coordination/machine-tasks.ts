@@ -30,6 +30,9 @@ export class MachineTasks {
   private readonly inputs = new Map<string, string>();
   private readonly ids = new Map<string, string>();
   private readonly delivered = new Set<string>();
+  private readonly broken = new Map<Replica, boolean>();
+  /** The effects that have failed on a broken replica. */
+  private readonly refused = new Set<string>();
   /** The keys that the operator has tried to drop, and whether it was told of a success. */
   private readonly drops = new Map<string, boolean>();
 
@@ -59,14 +62,26 @@ export class MachineTasks {
     return random.chance(chancePpm) ? Array.from({ length: random.between(1, 3) }, drawCall) : [];
   }
 
-  handlersOf(replica: Replica, { handlers }: Release): Record<string, Handler> {
+  /** Whether the replica's handlers always throw, also after the faults. Other replicas must then deliver its effects. */
+  isBroken(replica: Replica): boolean {
+    return this.broken.getOrInsertComputed(replica, () =>
+      this.round.nextOf("broken replica", [true, false, false]),
+    );
+  }
+
+  handlersOf(replica: Replica, { handlers }: Release, isBroken: boolean): Record<string, Handler> {
     const handler: Handler = async (token, { id, signal }) => {
       this.noteCall(replica, token, id);
+      if (isBroken) {
+        this.refused.add(token);
+        throw new TaskFailure("the replica is broken");
+      }
       const call = { replica };
       this.calls.add(call);
       await this.handle(replica, signal).finally(() => this.calls.delete(call));
       this.delivered.add(token);
       this.round.mark("effect delivered");
+      if (this.refused.has(token)) this.round.mark("effect left a broken replica");
     };
     return Object.fromEntries(handlers.map((name) => [name, handler]));
   }

@@ -22,7 +22,7 @@ export const machinesWorkload: Workload = {
     XP78: "every release opens a machine, and only calls of code that lacks its migration fail",
     XP79: "a timer fires at most once, not early, and only while it is set",
     XP80: "an effect needs a command that has taken effect, and has one ID of its own",
-    XP81: "every timer fires and every effect is delivered after the faults",
+    XP81: "every timer fires and every effect is delivered after the faults, also beside a broken replica",
   },
   async run(round) {
     const wall = {
