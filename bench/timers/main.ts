@@ -15,12 +15,13 @@ import { formatCount, formatNumber, startTable } from "../table.ts";
 import type { Calls } from "./replica.ts";
 
 type Replica = RemoteProcess<Calls>;
-/** Three processes. The newest one fires the timers and delivers the effects, and the callers are in it. */
+/** The callers are in the newest process, so that one fires the timers and delivers the effects. */
 type Side = { readonly replicas: readonly Replica[]; readonly newest: Replica; readonly pending: number };
 type Cost = { readonly cpuUs: number; readonly elapsedMs: number };
 
 const { values } = parseArgs({
   options: {
+    backlog: { type: "string", default: "2000" },
     only: { type: "string", default: "" },
     rounds: { type: "string", default: "6" },
     timers: { type: "string", default: "100000" },
@@ -29,27 +30,24 @@ const { values } = parseArgs({
 const only = new RegExp(values.only);
 const rounds = readNumber("--rounds", values.rounds, 1);
 const timers = readNumber("--timers", values.timers, 1000);
+const backlog = readNumber("--backlog", values.backlog, 1);
 const [dayMs, idlePeriodMs] = [86_400_000, 10_000];
 const folder = mkdtempSync(join(tmpdir(), "quorate-timers-"));
 const running: Replica[] = [];
-const print = startTable({
-  measure: -44,
-  "1000 pending": 22,
-  [`${formatCount(timers)} pending`]: 22,
-  ratio: 5,
-});
+let print: ReturnType<typeof startTable>;
 
-async function start(pending: number): Promise<Side> {
-  const ports = await freePorts(3);
+async function start(pending: number, count = 3): Promise<Side> {
+  const ports = await freePorts(count);
   const launch = async (port: number): Promise<Replica> => {
     const replica = new RemoteProcess<Calls>(new URL("./replica.ts", import.meta.url));
     running.push(replica);
-    await replica.call("join", { ports, port, dataDir: join(folder, `${port}`) });
+    await replica.call("join", { ports: ports.slice(0, 3), port, dataDir: join(folder, `${port}`) });
     return replica;
   };
-  const replicas = await Promise.all(ports.map(launch));
+  const replicas = await Promise.all(ports.slice(0, 3).map(launch));
+  for (const port of ports.slice(3)) replicas.push(await launch(port));
   for (const replica of replicas) await replica.call("open");
-  return { replicas, newest: replicas[2] as Replica, pending };
+  return { replicas, newest: replicas.at(-1) as Replica, pending };
 }
 
 async function sumOf({ replicas }: Side, name: "cpuUs" | "mails"): Promise<number> {
@@ -91,6 +89,19 @@ async function emit(side: Side, count: number): Promise<Cost> {
   return measure(side, async () => {
     await side.newest.call("emit", count, 200);
     await until(async () => (await sumOf(side, "mails")) >= goal);
+  });
+}
+
+/** Each timer emits an effect. A machine that is opened again is another replica, so the maker is then gone. */
+async function drain(side: Side, count: number, isMakerGone: boolean): Promise<Cost> {
+  const { newest } = side;
+  const [goal, dueMs] = [(await sumOf(side, "mails")) + count, Date.now() + 2000 + count / 10];
+  await newest.call("setMany", "backlog", count, dueMs, "emit");
+  if (isMakerGone) await newest.call("close").then(() => newest.call("open"));
+  await sleep(Math.max(0, dueMs - 20 - Date.now()));
+  return measure(side, async () => {
+    // Each poll costs every process some CPU time.
+    while ((await sumOf(side, "mails")) < goal) await sleep(100);
   });
 }
 
@@ -156,7 +167,8 @@ async function burst(side: Side): Promise<void> {
   print(["  the slowest command meanwhile", "", `${formatNumber(longestMs)} ms`]);
 }
 
-try {
+async function comparePending(): Promise<void> {
+  print = startTable({ measure: -44, "1000 pending": 22, [`${formatCount(timers)} pending`]: 22, ratio: 5 });
   const [few, many] = [await start(1000), await start(timers)];
   const sides = [few, many];
   const [oldest] = many.replicas as [Replica];
@@ -177,6 +189,19 @@ try {
   await compare("fire and set again, one at a time", sides, 200, fireSingly);
   await compare("emit and deliver an effect, 200 callers", sides, 2000, emit);
   if (only.test("all due at once")) await burst(few);
+  await Promise.all(running.splice(0).map((replica) => replica.kill()));
+}
+
+async function compareReplicas(): Promise<void> {
+  print = startTable({ measure: -44, "3 replicas": 22, "9 replicas": 22, ratio: 5 });
+  const sides = [await start(0, 3), await start(0, 9)];
+  await compare("backlog of timers with effects", sides, backlog, (side, count) => drain(side, count, false));
+  await compare("backlog whose maker is gone", sides, backlog, (side, count) => drain(side, count, true));
+}
+
+try {
+  if (!values.only.startsWith("backlog")) await comparePending();
+  if (values.only === "" || values.only.startsWith("backlog")) await compareReplicas();
 } finally {
   await Promise.all(running.map((replica) => replica.kill()));
   rmSync(folder, { recursive: true, force: true });

@@ -21,6 +21,7 @@ type Batch = {
   readonly first: number;
   readonly count: number;
   readonly dueMs: number;
+  readonly command: "fire" | "emit";
 };
 
 const definition = defineMachine({
@@ -29,9 +30,9 @@ const definition = defineMachine({
     /** The due times are scattered, so that a timer moves within its queue. */
     set: (_state, id: number, { setTimer }) =>
       setTimer(`order-${id}`, { afterMs: hourMs + Math.random() * hourMs, command: "fire", input: id }),
-    setMany(_state, { prefix, first, count, dueMs }: Batch, { nowMs, setTimer }) {
+    setMany(_state, { prefix, first, count, dueMs, command }: Batch, { nowMs, setTimer }) {
       for (let id = first; id < first + count; id++)
-        setTimer(`${prefix}-${id}`, { afterMs: dueMs - nowMs, command: "fire", input: id });
+        setTimer(`${prefix}-${id}`, { afterMs: dueMs - nowMs, command, input: id });
     },
     fire: (state, _id: number) => ++state.fired,
     repeat(state, left: number, { setTimer }) {
@@ -73,9 +74,20 @@ const calls = {
   open: async (): Promise<void> => void (machine = await openMachine()),
   close: (): Promise<void> => machine.close(),
 
-  async setMany(prefix: string, count: number, dueMs: number): Promise<void> {
+  async setMany(
+    prefix: string,
+    count: number,
+    dueMs: number,
+    command: Batch["command"] = "fire",
+  ): Promise<void> {
     for (let first = 0; first < count; first += 1000)
-      await machine.propose("setMany", { prefix, first, count: Math.min(1000, count - first), dueMs });
+      await machine.propose("setMany", {
+        prefix,
+        first,
+        count: Math.min(1000, count - first),
+        dueMs,
+        command,
+      });
   },
   /** Replaces timers, so that as many stay pending. */
   set: (pending: number, count: number, callers: number): Promise<void> =>
