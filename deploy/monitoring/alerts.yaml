@@ -313,7 +313,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The state or the command IDs of the machine {{ $labels.machine }} are near their limit, or have reached it."
-          description: "At the limit, commands that grow the state or have a new ID are rejected. `quorate machine list` shows both sizes. Propose commands that remove data; for IDs, shorten idRetentionMs or see `quorate machine free-ids --help`."
+          description: "At the limit, commands that grow the state or have a new ID are rejected. `quorate machine list` shows both sizes. Propose commands that remove data; for IDs, shorten idRetentionMs or run `quorate machine free-ids NAME`, after which repeats of the freed IDs run again."
 
       - alert: QuorateMachineTasksOverdue
         expr: |
