@@ -79,6 +79,7 @@ type Overview = {
 
 const requestTtlSeconds = 10;
 const pollMs = 100;
+const readsMax = 10;
 const crashNote = "a replica that has crashed counts for about 10 s";
 
 /** Its calls throw ClientError: `not-found` if there is no such machine, and `machine-stopped` if its keys are damaged. */
@@ -260,8 +261,20 @@ export class MachineTools {
     );
   }
 
-  /** Brings a log up to date if the store still has its latest entry, and otherwise loads it. */
+  /** Large writes make the store compact its history, which may overtake the read of a large machine. */
   private async readChanges(known: ChangeLog | null, observe?: LogObserver): Promise<ChangeLog> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.readChangesOnce(known, observe);
+      } catch (error) {
+        if (!(error instanceof ClientError) || error.code !== "compacted" || attempt === readsMax)
+          throw error;
+      }
+    }
+  }
+
+  /** Brings a log up to date if the store still has its latest entry, and otherwise loads it. */
+  private async readChangesOnce(known: ChangeLog | null, observe?: LogObserver): Promise<ChangeLog> {
     const { keys, client } = this;
     const { head: stored, tip, revision } = await keys.readEnds();
     const head = this.parse(stored);
