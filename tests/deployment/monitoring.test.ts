@@ -65,7 +65,7 @@ function isRareCode(line: string): boolean {
 /** The rows of the documented table. A trailing star in a name is a wildcard. */
 function documented(): ReadonlyMap<string, Omit<Metric, "help">> {
   const rows = readFileSync(join(root, "docs/reference/metrics.md"), "utf8").matchAll(
-    /^\| `([\w*]+)(?:\{([\w,]+)\})?` \| (gauge|counter|histogram|any) \|/gm,
+    /^\| `([\w*]+)(?:\{([\w,]+)\})?` \| (gauge|counter|histogram|summary|any) \|/gm,
   );
   return new Map(Array.from(rows, ([, name = "", labels = "", type = ""]) => [name, { type, labels }]));
 }
