@@ -3,7 +3,7 @@
  * the state, and healthy tasks cost no write. Every replica warns of tasks that none can run.
  */
 
-import { DueQueue, kindOf, type Task, type TaskTable } from "@quorate/machine";
+import { DueQueue, describeFailure, kindOf, type Task, type TaskTable } from "@quorate/machine";
 import { overdueMs, type TaskReport } from "../machine-layout.ts";
 import { machineTimeMs, type TaskDeps, usableState } from "./task-deps.ts";
 import { canRun } from "./task-owners.ts";
@@ -62,10 +62,12 @@ function reportOf(table: TaskTable, deps: TaskDeps): TaskReport | null {
     const isRunnable = deps.replicas.serving.some((one) => canRun(one, kindOf(task), name));
     examples.push({ key, name, attempts, failure, isRunnable });
   };
-  for (const task of table.failing.values()) {
-    if (examples.length < examplesMax) note(task, task.failure);
-    failing[kindOf(task)]++;
+  const shown = table.explained.size > 0 ? table.explained : table.failing;
+  for (const task of shown.values()) {
+    if (examples.length === examplesMax) break;
+    note(task, describeFailure(task));
   }
+  for (const task of table.failing.values()) failing[kindOf(task)]++;
   for (const kind of ["timer", "effect"] as const) {
     const queues = [...table.queuesOf(kind).values()];
     for (const queue of queues) overdue[kind] += queue.countDue(untilMs, Number.POSITIVE_INFINITY);
