@@ -66,7 +66,7 @@ export class EffectDelivery {
     for (let failures = 0; await untilDue(deps, share, stopping, () => calls.size < callsMax);) {
       // Calls that end together are replaced by one entry.
       if (calls.size > 0) await context.keys.nextIteration().catch(() => undefined);
-      const effects = share.choose(callsMax - calls.size);
+      const effects = [...share.choose(callsMax - calls.size)];
       await Promise.all(effects.map(() => this.claim()));
       failures = isWaiting(deps, effects[0]) ? failures + 1 : 0;
       if (failures > 0) await pause(clock, retryDelayMs(failures, random), stopping);
@@ -81,7 +81,7 @@ export class EffectDelivery {
 
   private async claim(): Promise<void> {
     const { proposer, context } = this.deps;
-    const choose = () => this.share.choose(callsMax).values();
+    const choose = () => this.share.choose(callsMax);
     const outcome = await proposer.takeStep({ kind: "claim", name: this.name, choose });
     if (outcome?.kind !== "returned" || outcome.value === undefined) return;
     this.claims++;

@@ -20,7 +20,7 @@ export async function fireTimers(deps: TaskDeps, stopping: AbortSignal): Promise
   const share = new TaskShare(deps, "timer", (name) =>
     Object.hasOwn(usableState(deps)?.code.commands ?? {}, name),
   );
-  const choose = () => share.choose(roundMax).values();
+  const choose = () => share.choose(roundMax);
   const fire = async (): Promise<void> => {
     const outcome = await proposer.takeStep({ kind: "fire", choose });
     if (outcome?.kind !== "threw") return;
@@ -28,7 +28,7 @@ export async function fireTimers(deps: TaskDeps, stopping: AbortSignal): Promise
     context.report(new ClientError("command-failed", outcome.message, { cause }));
   };
   for (let failures = 0; await untilDue(deps, share, stopping);) {
-    const timers = share.choose(roundMax);
+    const timers = choose().take(roundMax).toArray();
     await Promise.all(timers.map(fire));
     failures = isWaiting(deps, timers[0]) ? failures + 1 : 0;
     if (failures > 0) await pause(clock, retryDelayMs(failures, random), stopping);

@@ -46,25 +46,33 @@ export class TaskShare {
     return this.survey().waitMs;
   }
 
-  /** The tasks that this replica may take now, earliest first, up to a limit. It reads at most twice as many. */
-  choose(limit: number): Task[] {
+  /** The tasks that this replica may take now, earliest first. It looks at most `limit` tasks ahead. The table must not change meanwhile. */
+  *choose(limit: number): Generator<Task, void, undefined> {
     const { ordered, others } = this.survey();
     const nowMs = machineTimeMs(this.deps);
-    const inOrder = this.cut(dueOf(ordered, nowMs, limit), nowMs);
-    const tasks = [...inOrder, ...dueOf(others, nowMs, limit)];
-    return tasks.sort((one, other) => one.dueMs - other.dueMs).slice(0, limit);
+    const rest = dueOf(others, nowMs, limit);
+    let other = rest.next().value;
+    for (const timer of this.cut(dueOf(ordered, nowMs, limit), nowMs)) {
+      for (; other && other.dueMs < timer.dueMs; other = rest.next().value) yield other;
+      yield timer;
+    }
+    if (other) yield other;
+    yield* rest;
   }
 
   /** Ends a run of ordered timers, of which this replica may take the first, where another replica is to continue. */
-  private cut(timers: Iterable<Task>, nowMs: number): Task[] {
-    const run: Task[] = [];
+  private *cut(timers: Iterable<Task>, nowMs: number): Generator<Task, void, undefined> {
+    let first: Task | undefined;
+    const between: Task[] = [];
     for (const timer of timers) {
-      if (this.patienceLeftMs(timer) > 0 && nowMs - (run[0] ?? timer).dueMs < lateMs) return run;
-      run.push(timer);
+      first ??= timer;
+      const isLate = nowMs - first.dueMs >= lateMs;
+      // After a late takeover, the next owners may have died too, and there is no time to wait for each.
+      const takesAll = isLate && this.ownershipOf(first).patienceMs > 0;
+      between.push(timer);
+      if (takesAll || this.patienceLeftMs(timer) <= 0) yield* between.splice(0);
+      else if (!isLate) return;
     }
-    // After a late takeover, the next owners may have died too, and there is no time to wait for each.
-    if (run[0] !== undefined && this.ownershipOf(run[0]).patienceMs > 0) return run;
-    return run.slice(0, run.findLastIndex((timer) => this.patienceLeftMs(timer) <= 0) + 1);
   }
 
   private survey(): Survey {
