@@ -236,10 +236,10 @@ simulatedTest("a late backlog stays with an owner that makes progress", async (r
   const { openNamed, runs, untilDone, wait } = await setUp(rig);
   const { machine } = await openNamed("owner", { mailMs: 200 });
   await openNamed("idle");
-  await machine.propose("send", Array(320).fill("slow"));
+  await machine.propose("send", Array<string>(320).fill("slow"));
   await wait(4_000);
   await untilDone();
-  assert.deepEqual(runs.mails, Array(320).fill("owner:slow"));
+  assert.deepEqual(runs.mails, Array<string>(320).fill("owner:slow"));
 });
 
 for (const maker of ["runs", "has left", "has died"] as const)
@@ -374,7 +374,7 @@ simulatedTest("an effect that no replica can handle gives each replica one warni
   const warnings = noteWarnings(rig);
   const { machine } = await open();
   await open({ effects: { mail: () => wait(25_000) } });
-  await machine.propose("send", ["sms", "sms", ...Array(17).fill("mail")]);
+  await machine.propose("send", ["sms", "sms", ...Array<string>(17).fill("mail")]);
   await wait(9_000);
   assert.deepEqual(warnings, []);
   await wait(15_000);

@@ -158,5 +158,5 @@ test("the tasks of two broken replicas of this checkout reach an older replica o
   const broken = [await open(current, client), await open(current, otherClient)];
   await Promise.all(broken.map((shop, order) => shop.propose("place", order)));
   await until(async () => sent.length === 2 && (await old.read(({ expired }) => expired)) === 2);
-  assert.deepEqual(sent.toSorted(), [0, 1]);
+  assert.deepEqual(new Set(sent), new Set([0, 1]));
 });

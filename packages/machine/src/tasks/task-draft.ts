@@ -128,10 +128,7 @@ export class TaskDraft {
       this.searches.get(search) ??
       choose?.() ??
       DueQueue.inOrder(
-        this.table
-          .queuesOf(kind)
-          .values()
-          .filter(({ first }) => first && isWanted(first.name)),
+        [...this.table.queuesOf(kind).values()].filter(({ first }) => first && isWanted(first.name)),
       );
     this.searches.set(search, tasks);
     for (let task = tasks.next().value; task && task.dueMs <= this.nowMs; task = tasks.next().value)

@@ -28,7 +28,7 @@ export async function fireTimers(deps: TaskDeps, stopping: AbortSignal): Promise
     context.report(new ClientError("command-failed", outcome.message, { cause }));
   };
   for (let failures = 0; await untilDue(deps, share, stopping);) {
-    const timers = choose().take(roundMax).toArray();
+    const timers = [...choose()].slice(0, roundMax);
     await Promise.all(timers.map(fire));
     failures = isWaiting(deps, timers[0]) ? failures + 1 : 0;
     if (failures > 0) await pause(clock, retryDelayMs(failures, random), stopping);

@@ -27,7 +27,7 @@ export function findOwnership(task: Task, serving: readonly RunningReplica[], se
   const ids = serving.filter((one) => canRun(one, kindOf(task), name)).map(({ id }) => id);
   const [ordered, goesFirst] = isRetry(task)
     ? [ids.sort(), (id: string) => id > replicaId]
-    : [ids.reverse(), (id: string) => id === replicaId];
+    : [ids.toReversed(), (id: string) => id === replicaId];
   const ranked = [...ordered.filter(goesFirst), ...ordered.filter((id) => !goesFirst(id)), selfId];
   const patiences = patiencesMs[isRetry(task) ? "retry" : "first"];
   return { ownerId: ranked[0] ?? selfId, patienceMs: patiences[ranked.indexOf(selfId)] ?? patiences[4] };

@@ -139,13 +139,16 @@ export class TaskShare {
     const { serving } = replicas;
     if (serving !== this.known.serving) this.known = { serving, owners: new Map() };
     const key = `${task.replicaId} ${isRetry(task)} ${task.name}`;
-    return this.known.owners.getOrInsertComputed(key, () => findOwnership(task, serving, context.keys.id));
+    const ownership = this.known.owners.get(key) ?? findOwnership(task, serving, context.keys.id);
+    this.known.owners.set(key, ownership);
+    return ownership;
   }
 }
 
 function* dueOf(queues: readonly DueQueue[], nowMs: number, limit: number): Generator<Task, void, undefined> {
-  for (const task of DueQueue.inOrder(queues).take(limit)) {
-    if (task.dueMs > nowMs) return;
+  let count = 0;
+  for (const task of DueQueue.inOrder(queues)) {
+    if (task.dueMs > nowMs || ++count > limit) return;
     yield task;
   }
 }
