@@ -13,6 +13,7 @@ import { type IdUsage, ledgerBytesMax, sizeOf, usageOf } from "./command-ledger.
 
 import type { MachineCommands, MachineVersion } from "./define-machine.ts";
 
+import { type FieldPlan, guardedDraft, noteFields } from "./field-plan.ts";
 import { grownBytes } from "./growth.ts";
 import { type Field, fillFields } from "./initial-fields.ts";
 import { inputChecksum } from "./input-checksum.ts";
@@ -30,7 +31,7 @@ import { idOf, type Task, taskBytes, taskHeapBytes } from "./tasks/task.ts";
 import { type TaskChoice, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 import { type IdSource, TaskIds, withSeed } from "./tasks/task-ids.ts";
 import { withoutProxies } from "./thrown-value.ts";
-import { draftOf, queryDraft, Transaction } from "./transaction.ts";
+import { queryDraft, Transaction } from "./transaction.ts";
 import { Encoder, isPrimitive, readValue, writePrimitive } from "./value-codec.ts";
 import { type Draft, withClasses } from "./view.ts";
 
@@ -43,8 +44,8 @@ export type BatchOptions = Pick<ChangeEntry, "ageMs" | "nowMs" | "firstIndex" | 
   readonly idSource: IdSource;
   /** The version whose commands run. */
   readonly code: MachineVersion;
-  /** The fields of its initial state that the state has not been given. */
-  readonly newFields: readonly Field[];
+  /** What the fields of its initial state need. */
+  readonly plan: FieldPlan;
   /** Whether the state has reached its limit. */
   readonly isFull: boolean;
   /** The state and the IDs stop growing once they have taken so much more memory. The last command may take `spareBytes` on top. */
@@ -80,9 +81,9 @@ export class ChangeBatch {
     this.state = state;
     this.options = options;
     this.idUsage = state.ledger.idUsageAt(options.ageMs);
-    this.draft = draftOf(state.value);
+    this.draft = guardedDraft(state.value, options.plan.unfilled);
     this.tasks = new TaskDraft(state.tasks, options.nowMs);
-    this.unsettled = fill(this.draft, options.newFields);
+    this.unsettled = fill(this.draft, options.plan.fills);
     this.filling = this.unsettled?.bytes ?? noBytes;
     this.heapBytes = this.unsettled?.heapBytes ?? 0;
   }
@@ -105,9 +106,12 @@ export class ChangeBatch {
   }
 
   entry({ proposer, serial, replica }: Pick<ChangeEntry, "proposer" | "serial" | "replica">): ChangeEntry {
-    const { ageMs, nowMs, firstIndex, idLifetimeMs, newFields } = this.options;
+    const { ageMs, nowMs, firstIndex, idLifetimeMs, plan } = this.options;
     const { freedBytes, filling, commands, tasks } = this;
-    const fields = newFields.map(({ id }) => id);
+    const fields = noteFields(this.draft, this.state.fields, plan, {
+      serial: firstIndex,
+      settle: () => this.settle(),
+    });
     return {
       proposer,
       serial,
@@ -143,6 +147,11 @@ export class ChangeBatch {
     // A command that shrinks a full state may have an ID too.
     if (heapBytes <= spareBytes / 2) return true;
     return this.roomBytes > 0 && heapBytes - this.idUsage.heapBytes <= this.roomBytes + spareBytes;
+  }
+
+  private settle(): void {
+    this.unsettled?.settle();
+    this.unsettled = null;
   }
 
   private decide(encoded: Uint8Array): EntryCommand {
@@ -209,8 +218,7 @@ export class ChangeBatch {
     if (timer !== null) tasks.set(timer.key, null);
     // Near the limit, a command that does not fit may still replace or remove as much as it adds.
     const isNear = isFull || this.roomBytes <= 2 * this.options.spareBytes;
-    this.unsettled?.settle();
-    this.unsettled = null;
+    this.settle();
     let isOverrun = false;
     const checkMemory = (bytes: number): void => {
       isOverrun ||= this.options.isHeapLow?.(bytes) === true;
@@ -268,14 +276,14 @@ export class ChangeBatch {
   }
 }
 
-/** Runs a query on a state with the new fields, which the log may not have yet. Returns a copy of its result. */
+/** Runs a query on a state with the fields that the log may not have filled yet. Returns a copy of its result. */
 export function queryWithFields<Result>(
   value: object,
-  newFields: readonly Field[],
+  { fills, unfilled }: Pick<FieldPlan, "fills" | "unfilled">,
   query: (state: never) => Result,
 ): Result {
-  const draft = draftOf(value);
-  fill(draft, newFields)?.settle();
+  const draft = guardedDraft(value, unfilled);
+  fill(draft, fills)?.settle();
   return queryDraft(draft, query);
 }
 

@@ -46,7 +46,7 @@ export type ChangeEntry = {
   /** The proposer's estimates: by how much the state has grown in memory, and by how much it has shrunk while it was full. */
   readonly heapBytes: number;
   readonly freedBytes: number;
-  /** The IDs of the fields that `initial` has gained, and the changes that add them before the first command. */
+  /** The texts of `field-table.ts`, and the changes that fill fields of `initial` before the first command. */
   readonly fields: readonly string[];
   readonly filling: Uint8Array;
   /** How long the outcomes of its commands with an ID are kept. */

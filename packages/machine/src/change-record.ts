@@ -15,7 +15,7 @@
 
 import { ByteWriter, noBytes } from "@quorate/foundation/bytes";
 import { ByteReader, FormatError } from "@quorate/foundation/record-reader";
-import { type BeforeChange, ChangeKind, entryOf, performChange } from "./change.ts";
+import { ChangeKind, entryOf, performChange } from "./change.ts";
 import { entryHeapBytes, primitiveHeapBytes } from "./heap-size.ts";
 import { namedValueOf, type Origin, type Transaction } from "./transaction.ts";
 import { Decoder, Encoder, readPrimitive, writePrimitive } from "./value-codec.ts";
@@ -97,7 +97,11 @@ export function recordChanges(transaction: Transaction, bytesMax: number): Chang
 }
 
 /** Applies a record to the state on which its command has run. @throws FormatError, and the state is then unusable */
-export function applyChanges(state: object, bytes: Uint8Array, beforeChange: BeforeChange): void {
+export function applyChanges(
+  state: object,
+  bytes: Uint8Array,
+  beforeChange: (target: object, key: unknown) => void,
+): void {
   if (bytes.length === 0) return;
   const reader = new ByteReader(bytes);
   const slots: object[] = Array.from({ length: Math.min(reader.varint(), bytes.length) }, () => state);
@@ -120,7 +124,7 @@ export function applyChanges(state: object, bytes: Uint8Array, beforeChange: Bef
     if (operand === Operand.primitive) value = readPrimitive(reader);
     else if (operand === Operand.root) value = rootsLeft-- > 0 ? decoder?.read() : mismatch();
     else value = slot(operand - Operand.slot);
-    beforeChange(target);
+    beforeChange(target, key);
     performChange(target, kind as ChangeKind, key, value);
   }
   // The contents may refer to any slot.

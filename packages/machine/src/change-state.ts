@@ -1,14 +1,15 @@
 /**
  * One replica's state of a shared machine. Only entries of the log change it, and they need none of the application's code.
  *
- * A checkpoint is a snapshot of `machine-format.ts`, whose value is a list: the state, the IDs of its fields, and its tasks if it has any.
+ * A checkpoint is a snapshot of `machine-format.ts`, whose value is a list: the state, the texts of `field-table.ts`, and its tasks if it has any.
  */
 
 import type { DecodedEntry } from "./change-entry.ts";
 import { applyChanges } from "./change-record.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import type { MachineVersion } from "./define-machine.ts";
-import { type Field, fillFields } from "./initial-fields.ts";
+import { type FieldPlan, prepareCopy } from "./field-plan.ts";
+import { FieldTable } from "./field-table.ts";
 import { frameLedger, StateDecoder, type StateEncoder } from "./machine-format.ts";
 import { type Migration, stepSizeMax, stepSizes } from "./migration.ts";
 import { StateReaders } from "./state-readers.ts";
@@ -25,12 +26,13 @@ export type CheckpointReader = {
 /** Applies entries of changes to a state, and saves and loads its checkpoints. */
 export class ChangeState {
   readonly value: object;
-  /** The IDs of the fields that the state has been given; see `initial-fields.ts`. */
-  readonly fields: Set<string>;
+  readonly fields: FieldTable;
   /** Its clock is the entries' age. */
   readonly ledger: CommandLedger;
   readonly tasks: TaskTable;
   private readonly readers: StateReaders;
+  /** The plan with which the kept migrations were made. */
+  private migratedPlan: FieldPlan | null = null;
 
   /** If the value belongs to another state too, pass that one's `readers`. */
   constructor(
@@ -40,7 +42,7 @@ export class ChangeState {
   ) {
     this.readers = readers;
     this.value = value;
-    this.fields = new Set(fields);
+    this.fields = new FieldTable(value, fields);
     this.ledger = ledger;
     this.tasks = tasks;
   }
@@ -66,33 +68,40 @@ export class ChangeState {
   apply(entry: DecodedEntry): void {
     const { value, ledger, readers } = this;
     ledger.advance(entry.ageMs);
-    for (const field of entry.fields) this.fields.add(field);
     const apply = (changes: Uint8Array): void => {
       if (changes.length > 0) readers.forgetMigrations();
-      applyChanges(value, changes, readers.beforeChange);
+      applyChanges(value, changes, this.beforeChange);
     };
     apply(entry.filling);
     for (const { id, check, outcome, changes } of entry.commands) {
       apply(changes);
       if (id !== "") ledger.record(id, check, new Uint8Array(outcome), entry.idLifetimeMs);
     }
+    this.fields.update(entry.fields);
     if (entry.tasks.length > 0) this.tasks.apply(entry);
     ledger.index = entry.firstIndex + entry.commands.length - 1;
     ledger.recordBatch(entry.proposer, entry.serial, new Uint8Array(entry.outcomes));
   }
 
-  /** The migration of the present state, which has the shape of a version, with fields that the log lacks. See `StateReaders.migrationOf`. */
-  migrationTo(shape: number, machine: MachineVersion, newFields: readonly Field[]): Migration {
+  /** The migration of the present state, which has the shape of a version, with a plan carried out. See `StateReaders.migrationOf`. */
+  migrationTo(shape: number, machine: MachineVersion, plan: FieldPlan): Migration {
+    if (plan !== this.migratedPlan) this.readers.forgetMigrations();
+    this.migratedPlan = plan;
     return this.readers.migrationOf({ version: shape, value: this.value }, 0, machine, (copy) =>
-      fillFields(copy, newFields),
+      prepareCopy(copy, plan),
     );
   }
 
   checkpoint(): CheckpointReader {
-    const value = [this.value, [...this.fields], ...(this.tasks.size > 0 ? [this.tasks.list()] : [])];
+    const value = [this.value, this.fields.list(), ...(this.tasks.size > 0 ? [this.tasks.list()] : [])];
     const encoder = this.readers.snapshotOf({ version: 0, value }, 0);
     return checkpointReader(frameLedger(this.ledger.encode()), encoder, stepSizes(stepSizeMax));
   }
+
+  private readonly beforeChange = (target: object, key: unknown): void => {
+    this.readers.beforeChange(target);
+    this.fields.noteChange(target, key);
+  };
 }
 
 /** The blocks of a ledger, followed by a state. */

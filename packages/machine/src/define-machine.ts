@@ -166,8 +166,8 @@ export type Machine<State, Commands> = MachineVersion & {
 /** The argument of {@link defineMachine}. */
 export type MachineSpec<State, Commands> = {
   /**
-   * Up to 50 letters, digits, dots, hyphens and underscores. Members of `startMember` reject peers and data of another name. A rolling
-   * deploy can add or remove a name, but not change it. Without one, they reject only a machine whose `initial` shares no property.
+   * Up to 50 letters, digits, dots, hyphens and underscores. Data and peers of a machine with another name are rejected. A rolling deploy can
+   * add or remove a name, but not change it. Without one, members of `startMember` reject only a machine whose `initial` shares no property.
    */
   readonly name?: string;
   /** The state of a new cluster, at most 64 KiB when encoded. It is copied. `cluster.machine` adds its new fields to a stored state; `startMember` ignores it after the first command. */

@@ -15,7 +15,18 @@ export {
   majorityTimeMs,
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
-export { type Field, fieldsOf, findNewFields } from "./initial-fields.ts";
+export {
+  describeFields,
+  describeUnfilled,
+  emptyPlan,
+  type FieldPlan,
+  findPassedOn,
+  isPlanDue,
+  plannerOf,
+  startFields,
+  type Unfilled,
+} from "./field-plan.ts";
+export { type Field, fieldsOf } from "./initial-fields.ts";
 export { type LoggedError, logError, reviveError } from "./logged-error.ts";
 export { decodeEntry, encodeCommand, encodeEntry, StateDecoder } from "./machine-format.ts";
 export { decodeOutcomes, type MachineOutcome, messageOf, type Rejection } from "./machine-outcome.ts";

@@ -1,10 +1,15 @@
 /**
- * Gives a state the fields that a deploy has added to `initial`. A field is a property of the state, or of a plain object in it that only
- * such properties lead to. The log lists the fields that the state has ever been given, so one that a command has deleted stays deleted.
+ * The fields of `initial`. A field is a property of the state, or of a plain object in it that only such properties lead to.
+ * `field-table.ts` has what the log says about them, and `field-plan.ts` the rule by which code gets them.
  */
 
+import { crc32, encodeText } from "@quorate/foundation/bytes";
+import { absent, entryOf } from "./change.ts";
 import { classOf } from "./define-machine.ts";
+import { type KeyedOverlay, valueOf } from "./overlay.ts";
+import { draftOf } from "./transaction.ts";
 import { copyValue } from "./value-codec.ts";
+import type { Draft } from "./view.ts";
 
 /** `id` is the path as JSON. */
 export type Field = { readonly id: string; readonly path: readonly string[]; readonly value: unknown };
@@ -18,63 +23,49 @@ export function fieldsOf(initial: object): readonly Field[] {
   const seen = new Set<unknown>();
   // The loop also gets the fields that are added during it.
   for (const { path, value: parent } of fields) {
-    if (classOf(parent) !== "Object" || seen.has(parent) || path.length === depthMax) continue;
+    if (!isPlain(parent) || seen.has(parent) || path.length === depthMax) continue;
     seen.add(parent);
-    for (const [key, value] of Object.entries(parent as object))
+    for (const [key, value] of Object.entries(parent))
       fields.push({ id: JSON.stringify([...path, key]), path: [...path, key], value });
   }
   return fields.slice(1);
 }
 
-/**
- * What the log must note for these fields. `{ [randomUUID()]: … }` has another key at each start, which is no new field. So where an
- * object gains one key and loses another at once, the new one is `doubtful`, except for a name at the top level. A loss alone is noted as
- * a field without a path, whose ID starts with a minus.
- */
-export function findNewFields(
-  fields: readonly Field[],
-  given: ReadonlySet<string>,
-): { readonly added: readonly Field[]; readonly doubtful: readonly Field[] } {
-  const [added, doubtful]: [Field[], Field[]] = [[], []];
-  const parentOf = (id: string): string => JSON.stringify((JSON.parse(id) as string[]).slice(0, -1));
-  const present = new Set(fields.map(({ id }) => id));
-  const lost = [...given].filter((id) => !present.has(id) && !id.startsWith("-") && !given.has(`-${id}`));
-  const shrunk = new Set(lost.map(parentOf));
-  const skipped = new Set<string>();
-  for (const field of fields) {
-    const { id, path } = field;
-    if (given.has(id)) continue;
-    const isTopName = path.length === 1 && /^[\p{L}_$][\p{L}\d_$]*$/u.test(path[0] ?? "");
-    if (skipped.has(parentOf(id))) skipped.add(id);
-    else if (isTopName || !shrunk.has(parentOf(id))) added.push(field);
-    else {
-      skipped.add(id);
-      doubtful.push(field);
-    }
-  }
-  const swapping = new Set(doubtful.map(({ id }) => parentOf(id)));
-  for (const id of lost)
-    if (!swapping.has(parentOf(id))) added.push({ id: `-${id}`, path: [], value: undefined });
-  return { added, doubtful };
+/** Replicas compare their fields by these hashes, so they must not change. */
+export function hashOfField(id: string): string {
+  return crc32(encodeText(id)).toString(36);
 }
 
-/** Sets those of the fields that the state lacks, where it has their parents. */
+/** The plain object that has the field with this path, or lacks it; null if there is none. */
+export function parentOf(draft: Draft, path: readonly string[]): object | null {
+  let parent: unknown = draft.state;
+  for (let at = 0; isPlain(parent); at++) {
+    if (at === path.length - 1) return parent;
+    parent = valueIn(draft, parent, path[at] as string);
+  }
+  return null;
+}
+
+/** Only a field whose parent exists can be `missing`. */
+export function presenceOf(draft: Draft, path: readonly string[]): "present" | "missing" | "no-parent" {
+  const parent = parentOf(draft, path);
+  if (parent === null) return "no-parent";
+  return valueIn(draft, parent, path.at(-1) as string) === absent ? "missing" : "present";
+}
+
+/** Sets those of the fields that are missing. */
 export function fillFields(state: object, fields: readonly Field[]): void {
-  for (const { path, value } of fields) {
-    if (path.length === 0) continue;
-    let parent: unknown = state;
-    for (const key of path.slice(0, -1))
-      parent = hasField(parent, key) ? Reflect.get(parent as object, key) : null;
-    const key = path.at(-1) as string;
-    if (isPlain(parent) && !hasField(parent, key))
-      Reflect.set(parent as object, key, copyValue("initial", value));
-  }
+  const draft = draftOf(state);
+  for (const { path, value } of fields)
+    if (presenceOf(draft, path) === "missing")
+      Reflect.set(parentOf(draft, path) as object, path.at(-1) as string, copyValue("initial", value));
 }
 
-function isPlain(value: unknown): boolean {
+function valueIn({ overlays }: Draft, parent: object, key: string): unknown {
+  const overlay = overlays.get(parent) as KeyedOverlay | undefined;
+  return overlay === undefined ? entryOf(parent, key) : valueOf(overlay.get(key));
+}
+
+function isPlain(value: unknown): value is object {
   return classOf(value) === "Object";
-}
-
-function hasField(value: unknown, key: string): boolean {
-  return isPlain(value) && Object.hasOwn(value as object, key);
 }

@@ -17,6 +17,11 @@ export function identityOf(machine: MachineVersion): string {
   return `${version} ${hashes.sort().slice(0, count).join("")} ${name}`;
 }
 
+/** For the head of a shared machine. It has no fields, so release 0.8.0 too compares only the names. */
+export function sharedIdentityOf(machine: MachineVersion): string {
+  return `${versionsOf(machine)[0].version}  ${machine.name ?? ""}`;
+}
+
 /** Whether the initial state behind an identity may have a property. An identity that is full has omitted some. */
 export function mayHaveField(identity: string, field: string): boolean {
   return identity.length + 4 > lengthMax || identity.split(" ")[1]?.includes(hashOf(field)) === true;

@@ -41,6 +41,13 @@ export class KeyedOverlay {
     return this.cells !== null || this.isCleared;
   }
 
+  /** The keys that were set or deleted. */
+  changedKeys(): Iterable<unknown> {
+    const { cells } = this;
+    if (cells === null) return [];
+    return cells instanceof Map ? cells.keys() : [cells.key];
+  }
+
   /** A value of the container, a {@link Change}, or `absent`. */
   get(key: unknown): unknown {
     const cell = this.cellOf(key);

@@ -89,8 +89,8 @@ export function queryDraft<Result>(draft: Draft, query: (state: never) => Result
 }
 
 /** A state without changes so far. */
-export function draftOf(state: object): Draft {
-  return { state, overlays: new Map<object, KeyedOverlay | ArrayOverlay>(), leaves: new Map() };
+export function draftOf(state: object, checkMissing: Draft["checkMissing"] = null): Draft {
+  return { state, overlays: new Map<object, KeyedOverlay | ArrayOverlay>(), leaves: new Map(), checkMissing };
 }
 
 /** The value that a change adds, with its place for error messages. */

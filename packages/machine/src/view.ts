@@ -22,6 +22,8 @@ export type Draft = {
   readonly state: object;
   readonly overlays: Map<object, KeyedOverlay | ArrayOverlay>;
   readonly leaves: Map<object, Leaf>;
+  /** Called when a function reads a property that an object lacks. It may throw. */
+  readonly checkMissing: ((draft: Draft, target: object, key: string | symbol) => void) | null;
 };
 
 /** The view whose proxy was last asked whether it is extensible. That saves a table of all proxies. */
@@ -157,7 +159,7 @@ function scanHandlerOf(journal: Journal): ProxyHandler<object> {
     get(target, key) {
       journal.checkOpen();
       const isUnchanged = overlays.size === 0 || !overlays.has(target);
-      const value = isUnchanged ? dataOf(target, key) : absent;
+      const value = isUnchanged ? dataOf(journal.draft, target, key) : absent;
       return value === absent ? viewOf(target).get(target, key) : journal.wrap(value, target, key);
     },
     has: (target, key) => viewOf(target).has(target, key),
@@ -173,10 +175,10 @@ function scanHandlerOf(journal: Journal): ProxyHandler<object> {
 }
 
 /** Most reads are of data. Besides `__proto__` and `size`, the prototypes have only functions under string keys. */
-function dataOf(target: object, key: string | symbol): unknown {
+function dataOf(draft: Draft, target: object, key: string | symbol): unknown {
   if (typeof key !== "string" || key === "__proto__") return absent;
   const value = (target as Record<string, unknown>)[key];
-  return typeof value === "function" ? absent : value;
+  return typeof value === "function" || (value === undefined && draft.checkMissing !== null) ? absent : value;
 }
 
 /** One object of the state, as one function sees it. */
@@ -221,13 +223,14 @@ export class View implements ProxyHandler<object> {
   get(_: object, key: string | symbol): unknown {
     const { target, journal, overlay } = this;
     journal.checkOpen();
-    const value = overlay === undefined ? dataOf(target, key) : absent;
+    const value = overlay === undefined ? dataOf(journal.draft, target, key) : absent;
     if (value !== absent) return journal.wrap(value, target, key);
     if (isCollection(target)) return this.memberOfCollection(key);
     const entry = this.property(key);
     if (entry !== absent) return journal.wrap(entry, this.target, key);
     if (Array.isArray(target) && (key === "shift" || key === "unshift" || key === "splice"))
       return (...args: unknown[]) => this.moveElements(key, args);
+    journal.draft.checkMissing?.(journal.draft, target, key);
     const prototype = Reflect.getPrototypeOf(target);
     // A key from a command's input must not lead to Object.prototype.
     return key === "__proto__" || prototype === null ? undefined : Reflect.get(prototype, key);

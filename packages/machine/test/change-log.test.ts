@@ -15,10 +15,12 @@ import {
   copyValue,
   decodeChangeEntry,
   decodeOutcomes,
+  emptyPlan,
   encodeChangeEntry,
   encodeCommand,
   fieldsOf,
   outcomeLifetimeMs,
+  plannerOf,
   queryWithFields,
   reviveError,
   writeValue,
@@ -42,7 +44,7 @@ function record(state: ChangeState, works: readonly Work[], options: Options = {
   const limits = { isFull: false, roomBytes: 2 ** 30, spareBytes: 0 };
   const batch = new ChangeBatch(state, {
     code,
-    newFields: [],
+    plan: emptyPlan,
     ageMs: 0,
     nowMs: 1,
     firstIndex: 1,
@@ -295,7 +297,7 @@ test("console.log shows a command its own changes", () => {
     return inspect(state);
   };
   const value = () => ({ list: [1], map: new Map([["a", {}]]) });
-  assert.equal(queryWithFields(value(), [], show), show(value()));
+  assert.equal(queryWithFields(value(), emptyPlan, show), show(value()));
 });
 
 test("plain data of another realm or with an empty prototype are accepted, and instances of classes are not", () => {
@@ -406,22 +408,22 @@ test("inputs are equal whatever the order of their keys, and differ by any value
 test("new fields are filled before the first command, except where the state has a value or lacks their parent", () => {
   const state = stateOf({ paid: 7, config: { currency: "NOK" }, owner: null });
   const initial = { paid: 0, refunds: [], config: { currency: "EUR", retries: 3 }, owner: { name: "" } };
-  const newFields = fieldsOf(initial);
+  const plan = plannerOf(state.value, state.fields, fieldsOf(initial))([]);
   const expected = { paid: 7, config: { currency: "NOK", retries: 3 }, owner: null, refunds: [] };
   assert.deepEqual(
-    queryWithFields(state.value, newFields, (all) => all),
+    queryWithFields(state.value, plan, (all) => all),
     expected,
   );
   const next = defineMachine({ initial, commands: {} }).upgrade({
     migrate: (all) => ({ all }),
     commands: {},
   });
-  assert.deepEqual(state.migrationTo(1, next, newFields).finish().state.value, { all: expected });
-  state.apply(record(state, [({ refunds }: { refunds: number[] }) => refunds.push(1)], { newFields }).entry);
+  assert.deepEqual(state.migrationTo(1, next, plan).finish().state.value, { all: expected });
+  state.apply(record(state, [({ refunds }: { refunds: number[] }) => refunds.push(1)], { plan }).entry);
   assert.deepEqual([state.value, initial.refunds], [{ ...expected, refunds: [1] }, []]);
   assert.deepEqual(
-    [...restored(state).fields],
-    newFields.map(({ id }) => id),
+    [...restored(state).fields.rows.keys()],
+    fieldsOf(initial).map(({ id }) => id),
   );
 });
 

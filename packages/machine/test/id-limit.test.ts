@@ -10,6 +10,7 @@ import {
   CommandLedger,
   decodeChangeEntry,
   decodeOutcomes,
+  emptyPlan,
   encodeChangeEntry,
   encodeCommand,
   outcomeLifetimeMs,
@@ -45,7 +46,7 @@ function fill(ledger: CommandLedger, roomBytes: number): void {
 function log(state: ChangeState, name: string, lengths: readonly number[], options: Options): number[] {
   const firstIndex = state.ledger.index + 1;
   const batch = new ChangeBatch(state, {
-    ...{ code, newFields: [], ageMs: 1000, nowMs: 1, firstIndex, idSource },
+    ...{ code, plan: emptyPlan, ageMs: 1000, nowMs: 1, firstIndex, idSource },
     ...{ idLifetimeMs: outcomeLifetimeMs, isFull: false, roomBytes: 2 ** 30, spareBytes: 0, ...options },
   });
   for (const [at, input] of lengths.entries())

@@ -19,6 +19,7 @@ import {
   DueQueue,
   decodeChangeEntry,
   decodeOutcomes,
+  emptyPlan,
   encodeChangeEntry,
   encodeCommand,
   idOf,
@@ -58,7 +59,7 @@ function apply(state: ChangeState, requests: readonly (Work | TaskStep)[], optio
 
 function batchOf(state: ChangeState, code: MachineVersion, options: Options = {}): ChangeBatch {
   return new ChangeBatch(state, {
-    ...{ code, newFields: [], ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idSource },
+    ...{ code, plan: emptyPlan, ageMs: 0, nowMs: 1, firstIndex: state.ledger.index + 1, idSource },
     ...{ idLifetimeMs: outcomeLifetimeMs, isFull: false, roomBytes: 2 ** 30, spareBytes: 0, ...options },
   });
 }

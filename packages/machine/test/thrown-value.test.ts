@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { test } from "node:test";
 import { defineMachine } from "../src/define-machine.ts";
-import { ChangeBatch, ChangeState, encodeCommand, MachineRunner, runQuery } from "../src/index.ts";
+import { ChangeBatch, ChangeState, emptyPlan, encodeCommand, MachineRunner, runQuery } from "../src/index.ts";
 
 const initial = () => ({ order: { cents: 1 }, stock: new Map([["tea", 2]]), large: [""] });
 type State = ReturnType<typeof initial>;
@@ -17,7 +17,7 @@ const machineOf = (fail: (state: State) => void) => defineMachine({ initial: ini
 const runners: Record<string, (fail: (state: State) => void) => unknown> = {
   "a shared machine's command"(fail) {
     const batch = new ChangeBatch(new ChangeState(initial(), []), {
-      ...{ code: machineOf(fail), newFields: [], ageMs: 0, nowMs: 1, firstIndex: 1, idLifetimeMs: 1 },
+      ...{ code: machineOf(fail), plan: emptyPlan, ageMs: 0, nowMs: 1, firstIndex: 1, idLifetimeMs: 1 },
       ...{ isFull: false, roomBytes: 2 ** 30, spareBytes: 0 },
       idSource: { batch: "a", path: "a/", headId: "a", sha256: (data) => hash("sha256", data) },
     });

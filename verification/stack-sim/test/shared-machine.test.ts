@@ -355,10 +355,13 @@ test("shared machine: rejects the code of another machine, at the open and at a 
       defineMachine({ name, initial: { count: 0 }, commands: { pad: () => undefined } });
     const a = await client.machine("tally", tally);
     await a.propose("add", 500);
-    await assert.rejects(client.machine("tally", stock), {
-      code: "machine-stopped",
-      message: /another machine: their initial states/,
+    // Without names, it is a rename of all fields.
+    const stranger = await client.machine("tally", stock);
+    await assert.rejects(stranger.propose("add", 1), {
+      code: "command-failed",
+      message: /does not get items/,
     });
+    await stranger.close();
     assert.equal(await a.propose("add", 1), 501);
     await a.close();
 

@@ -12,15 +12,20 @@ import {
   type CommandLedger,
   type DecodedEntry,
   decodeOutcomes,
+  describeUnfilled,
+  emptyPlan,
   encodeChangeEntry,
-  type Field,
-  findNewFields,
+  type FieldPlan,
+  findPassedOn,
+  isPlanDue,
   lifetimeOf,
   type Migration,
   MigrationQueue,
+  plannerOf,
   queryWithFields,
   type TaskStep,
   type TaskTable,
+  type Unfilled,
 } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
 import type { EntryListener } from "./applied-entry.ts";
@@ -30,6 +35,7 @@ import type { StoredEnds } from "./machine-keys.ts";
 import {
   type ChangeHead,
   checkpointPosition,
+  fieldsOfRunning,
   type LogTotals,
   machineKeys,
   stateBytesMax,
@@ -95,7 +101,7 @@ export class ChangeReplica {
   head: ChangeHead;
   private readonly context: MachineContext;
   private storedHead: KeyValue;
-  private newFields: readonly Field[] = [];
+  private readonly planner: ReturnType<typeof plannerOf>;
   /** The latest revision at which the store is known to have had this state. */
   private revision: number;
   /**
@@ -116,7 +122,6 @@ export class ChangeReplica {
     const log = await ChangeLog.restore(context.keys, head, revision);
     const replica = new ChangeReplica(context, storedHead, head, log, revision);
     await log.catchUp(tip, revision, (entry) => replica.noteEntry(entry));
-    replica.findFields();
     replica.charge();
     return replica;
   }
@@ -136,6 +141,10 @@ export class ChangeReplica {
     this.revision = revision;
     this.misfit = context.findMisfit(head);
     this.code = code.versionFor(head.shape);
+    this.planner =
+      this.misfit === null
+        ? plannerOf(log.state.value, log.state.fields, code.fieldsOf(this.code))
+        : () => emptyPlan;
     this.age = { ms: log.state.ledger.nowMs, atMs: coordinator.clock.now() };
     this.migrations = new MigrationQueue(
       { isRunning: () => !serving.aborted, nextIteration: () => keys.nextIteration() },
@@ -188,7 +197,7 @@ export class ChangeReplica {
   get isEntryDue(): boolean {
     return (
       this.misfit === null &&
-      (this.newFields.length > 0 || this.ledger.hasExpiredIds(this.ageMs() - idleExpiryMs))
+      (isPlanDue(this.planFields()) || this.ledger.hasExpiredIds(this.ageMs() - idleExpiryMs))
     );
   }
 
@@ -262,12 +271,12 @@ export class ChangeReplica {
 
   /** Runs the first commands, and makes their entry. */
   prepare(commands: Iterable<EncodedCommand>, { proposer, serial, stampMs }: Attempt): PreparedEntry {
-    const { context, log, code, newFields } = this;
+    const { context, log, code } = this;
     const { clock, replica } = context.coordinator;
     const [endMs, ageMs] = [clock.now() + batchMsMax, Math.floor(this.ageMs())];
     const batch = new ChangeBatch(log.state, {
       code,
-      newFields,
+      plan: this.planFields(),
       ageMs,
       nowMs: Math.max(log.nowMs, stampMs),
       firstIndex: Math.max(this.ledger.index + 1, this.revision),
@@ -301,7 +310,13 @@ export class ChangeReplica {
 
   /** Returns a copy of the result. The state must have the shape of the newest version. */
   query<Value>(query: (state: never) => Value): Value {
-    return queryWithFields(this.log.state.value, this.newFields, query);
+    return queryWithFields(this.log.state.value, this.planFields(), query);
+  }
+
+  /** The fields that stay unfilled in the state's migration to the newest version. */
+  unfilledIn(migrated: object): readonly Unfilled[] {
+    const { code } = this.context;
+    return findPassedOn(this.planFields(), migrated, code.fieldsOf(code.newest));
   }
 
   /** In proportion to the checkpoint, so that its cost per command is constant. Near the limit, the state is measured more often. */
@@ -318,24 +333,19 @@ export class ChangeReplica {
     return grownBytes > Math.max(logBytesMin, heapBytes / 16, bytes / 16) ? grownBytes : 0;
   }
 
-  private findFields(): void {
-    const { context, code, log } = this;
-    if (this.misfit !== null) return;
-    const { added, doubtful } = findNewFields(context.code.fieldsOf(code), log.state.fields);
-    this.newFields = added;
-    const names = doubtful.slice(0, 5).map(({ path }) => path.join("."));
-    if (names.length > 0)
-      context.warn(
-        "fields",
-        `the stored state of ${context.subject} does not get ${names.join(", ")} from its initial state, because that object has lost a key in the same deploy; to replace a key, add a version with migrate`,
-      );
+  private planFields(): FieldPlan {
+    const { context, head } = this;
+    const plan = this.planner(fieldsOfRunning(context.running, head));
+    const [first] = plan.unfilled;
+    if (first !== undefined) context.warn("fields", `${context.subject}: ${describeUnfilled(first)}`);
+    return plan;
   }
 
   /** The migrated copy is not charged, because it is brief. */
   private migrationTo(machine: MachineVersion): Migration {
     const { context, log, head } = this;
     if (context.canLoad(2 * this.stateHeapBytes + this.ledger.heapBytes))
-      return log.state.migrationTo(head.shape, machine, this.newFields);
+      return log.state.migrationTo(head.shape, machine, this.planFields());
     throw new ClientError(
       "too-large",
       `${context.subject} has no memory for the migrated copy of its state, which reads and the activation of version ${machine.version} need`,
@@ -363,11 +373,10 @@ export class ChangeReplica {
   }
 
   private noteEntry(entry: DecodedEntry, onEntry?: EntryListener): void {
-    const { proposer, serial, ageMs, fields } = entry;
+    const { proposer, serial, ageMs } = entry;
     // The entry's IDs have its age, so a replica that is further would forget them early. Without any slack, no time would pass under load.
     const ms = Math.max(ageMs, Math.min(this.ageMs(), ageMs + ageSlackMs));
     this.age = { ms, atMs: this.context.coordinator.clock.now() };
-    if (fields.length > 0) this.newFields = this.newFields.filter(({ id }) => !this.log.state.fields.has(id));
     this.charge();
     onEntry?.({
       proposer,

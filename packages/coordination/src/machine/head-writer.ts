@@ -6,7 +6,7 @@ import type { Compare } from "@quorate/etcd-api";
 import { ClientError } from "@quorate/etcd-client/error";
 import { op } from "@quorate/etcd-client/operation";
 import { compare } from "@quorate/etcd-client/txn";
-import { ChangeState, type CheckpointReader, fieldsOf, messageOf } from "@quorate/machine";
+import { ChangeState, type CheckpointReader, fieldsOf, messageOf, startFields } from "@quorate/machine";
 import type { ChangeReplica } from "./change-replica.ts";
 import type { InputReplica } from "./input-replica.ts";
 import type { LocalState } from "./log-follower.ts";
@@ -49,10 +49,7 @@ export class HeadWriter {
       );
       [version, value] = [code.versionFor(0).version, code.initialOf(code.oldest)];
     }
-    const state = new ChangeState(
-      value,
-      fieldsOf(value).map(({ id }) => id),
-    );
+    const state = new ChangeState(value, startFields(value, fieldsOf(value)));
     return this.replaceState(null, version, state.checkpoint(), limits);
   }
 
@@ -71,7 +68,7 @@ export class HeadWriter {
   /** Stores the result of the migration of the present state. */
   migrate(state: ChangeReplica, value: object, limits: WriteLimits): Promise<boolean> {
     const { code } = this.context;
-    const fields = code.fieldsOf(code.newest).map(({ id }) => id);
+    const fields = startFields(value, code.fieldsOf(code.newest), state.unfilledIn(value));
     return this.replaceState(
       state,
       code.newest.version,

@@ -7,13 +7,12 @@ import { type ClientError, closedError, isUnreachable } from "@quorate/etcd-clie
 import type { KeyValue } from "@quorate/etcd-client/key-value";
 import { emitWarning } from "@quorate/etcd-client/warning";
 import { setDeadline } from "@quorate/foundation";
-import { conflictOf } from "@quorate/foundation/machine-conflict";
 import { idRetentionMsDefault } from "@quorate/machine";
 import type { MachineVersion } from "@quorate/machine/define";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
 import { MachineCode } from "./machine-code.ts";
 import { MachineKeys } from "./machine-keys.ts";
-import { type MachineHead, shapeOf } from "./machine-layout.ts";
+import { type MachineHead, type ReplicaRecord, shapeOf } from "./machine-layout.ts";
 
 /** How often a replica checks that its watches work. */
 export const probeEveryMs = 5_000;
@@ -52,6 +51,8 @@ export class MachineContext {
   readonly serving: AbortSignal;
   /** The latest head that this replica has read. */
   head: MachineHead | null = null;
+  /** The records of the replicas that serve the machine. */
+  running: readonly ReplicaRecord[] = [];
   private stateHeapBytes = 0;
   private readonly closing = new AbortController();
   private readonly stopping = new AbortController();
@@ -106,7 +107,7 @@ export class MachineContext {
   /** Reads the head of this machine. Throws ClientError `machine-stopped`. */
   parseHead(stored: KeyValue): MachineHead {
     const head = this.keys.parseHead(stored);
-    const conflict = conflictOf(this.code.identity, head.identity);
+    const conflict = this.code.conflictWith(head);
     if (conflict === null) return (this.head = head);
     const remedy = "open each machine under its own name, or change a machine with upgrade()";
     throw this.keys.stoppedError(`the store has ${conflict}`, remedy);

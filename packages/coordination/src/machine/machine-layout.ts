@@ -140,6 +140,8 @@ export type ReplicaRecord = {
   readonly migratesTo: number;
   /** The names of its commands, for each version that its code has. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
+  /** The hashes of its fields of `initial`, by the first version of each shape. Release 0.8.0 omits them. */
+  readonly fields?: Readonly<Record<string, string>>;
   /** The effects for which it has a handler. */
   readonly effects?: readonly string[];
   /** Only the newest replica reports this, and only if some task is overdue or has failed. */
@@ -160,6 +162,15 @@ export type ActivationRequest = { readonly version: number; readonly failure?: s
 
 /** `holder` is the ID in the key of a replica's record. Writers behind it delete the turn if it has been first for `patienceMs`. */
 export type TurnRecord = { readonly holder: string; readonly patienceMs: number };
+
+/** The `fields` of each replica whose code fits a head; null for one of release 0.8.0. */
+export function fieldsOfRunning(records: readonly ReplicaRecord[], head: ChangeHead): (string | null)[] {
+  return records.flatMap(({ version, fields }) => {
+    if (version < head.shape) return [];
+    if (!fields) return [null];
+    return Object.entries(fields).findLast(([first]) => Number(first) <= head.version)?.[1] ?? [];
+  });
+}
 
 /** Why a replica keeps the `migrate` of a version from running; null if it does not. */
 export function describeLag({ version, migratesTo }: ReplicaRecord, shape: number): string | null {
@@ -258,6 +269,7 @@ export function readReplicaRecord(text: string): ReplicaRecord | null {
     typeof record.replica === "string" &&
     [record.version, record.migratesTo, record.wallMs].every(Number.isInteger) &&
     Object.values(record.commands ?? [null]).every(Array.isArray) &&
+    Object.values(record.fields ?? {}).every((hashes) => typeof hashes === "string") &&
     Array.isArray(record.effects ?? []) &&
     (record.ids === undefined || [record.ids?.bytes, record.ids?.bytesMax].every(Number.isInteger)) &&
     (record.tasks === undefined || isTaskReport(record.tasks));

@@ -130,6 +130,7 @@ export class RunningReplicas {
     this.serving = [...this.byKey.values()]
       .filter(({ stopped }) => stopped === null)
       .sort((one, other) => one.createRevision - other.createRevision);
+    this.context.running = this.serving;
     this.context.notify();
   }
 
@@ -199,6 +200,7 @@ export class RunningReplicas {
       version: code.newest.version,
       migratesTo: code.migratesTo,
       commands: Object.fromEntries(names),
+      fields: code.describeFields(),
       ...(effectNames.length > 0 && { effects: effectNames }),
       ...(this.tasks && { tasks: this.tasks }),
       ...(this.ids && { ids: this.ids }),

@@ -17,7 +17,7 @@ import {
   type MachineOutcome,
   MachineRunner,
   messageOf,
-  runQuery,
+  queryWithFields,
 } from "@quorate/machine";
 import type {
   CommandInput,
@@ -29,6 +29,7 @@ import type {
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import type { AppliedEntry } from "./applied-entry.ts";
+import { ChangeReplica } from "./change-replica.ts";
 import { ClusterClock } from "./cluster-clock.ts";
 import { HeadWriter } from "./head-writer.ts";
 import { reportIds } from "./id-report.ts";
@@ -286,7 +287,9 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
         timeoutMs: options.timeoutMs ?? Number.POSITIVE_INFINITY,
       },
     ).finally(() => this.checkServing());
-    return runQuery(migration.finish().state.value, query);
+    const { value } = migration.finish().state;
+    const unfilled = state instanceof ChangeReplica ? state.unfilledIn(value) : [];
+    return queryWithFields(value, { fills: [], unfilled }, query);
   }
 
   /**
