@@ -234,6 +234,8 @@ test("the list, the metrics and the doctor report IDs at their limit, and the do
   assert.match((await run(...command.split(" "), "--yes", "--percent=0")).stderr, /from 1 to 100/);
   const { stdout } = await run(...command.split(" "), "--yes");
   assert.match(stdout, /^Freed 34 of the 67 IDs of shop .*\n.* will run again\.\n$/);
+  // The replica learns of it from its watch, for which a read waits.
+  await shop.read(() => null);
   await pay(67);
   await until(async () => (await findings()).length === 0);
 });
