@@ -96,8 +96,7 @@ export class ChangeBatch {
   /** Runs a command from `encodeCommand`, or takes a step. Without bytes, it adds a command that does nothing. */
   add(request: Uint8Array | TaskStep): EntryCommand {
     let command: EntryCommand;
-    if ("kind" in request)
-      command = request.kind === "fire" ? this.fire(request.choose) : housekeeping(this.tasks.take(request));
+    if ("kind" in request) command = request.kind === "fire" ? this.fire(request.choose) : this.take(request);
     else command = request.length === 0 ? housekeeping() : this.decide(request);
     const { name, id, outcome, input, changes } = command;
     this.commandBytes += name.length + id.length + outcome.length + (input?.length ?? 0) + changes.length;
@@ -177,6 +176,12 @@ export class ChangeBatch {
       this.idUsage = this.idUsageWith(id, outcome);
     }
     return command;
+  }
+
+  private take(step: Exclude<TaskStep, { kind: "fire" }>): EntryCommand {
+    if (step.kind === "remove" && this.options.isFull)
+      this.freedBytes -= this.tasks.growthOf(new Map([[step.key, null]]), taskBytes);
+    return housekeeping(this.tasks.take(step));
   }
 
   /** Runs the command of the next timer that is due, and removes that timer with it. A failure's outcome names the timer. */

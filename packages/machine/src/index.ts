@@ -44,8 +44,17 @@ export { readText } from "./short-text.ts";
 export { contextWithoutTasks } from "./tasks/command-context.ts";
 export { DueQueue } from "./tasks/due-queue.ts";
 export { describeFailure } from "./tasks/failure-texts.ts";
-export { claimMs, idOf, isOrdered, isRetry, kindOf, type Task, type TaskKind } from "./tasks/task.ts";
-export { type Claim, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
+export {
+  claimMs,
+  idOf,
+  isOrdered,
+  isRetry,
+  kindOf,
+  type Task,
+  type TaskKind,
+  taskBytes,
+} from "./tasks/task.ts";
+export { type Claim, retryAfterMs, TaskDraft, type TaskStep } from "./tasks/task-draft.ts";
 export { TaskTable } from "./tasks/task-table.ts";
 
 export { runQuery } from "./transaction.ts";

@@ -228,6 +228,14 @@ test("failing timers add the texts of only some errors to a full machine, and on
   assert.equal(explained.get("timer/last")?.failure, "ж".repeat(200));
 });
 
+test("an effect that leaves a full machine counts as freed space", () => {
+  const state = newState();
+  apply(state, [({ emit }) => emit("mail", "x".repeat(5_000))]);
+  const batch = batchOf(state, defineMachine({ initial: {}, commands: { push() {} } }), { isFull: true });
+  batch.add({ kind: "remove", key: state.tasks.list()[0]?.key ?? "" });
+  assert.ok(batch.entry({ proposer: "a", serial: 1, replica: "a" }).freedBytes > 5_000);
+});
+
 test("the end of an expired claim leaves the next one alone", () => {
   const state = newState();
   apply(state, [({ emit }) => emit("mail")]);

@@ -38,6 +38,11 @@ export type TaskChanges = ReadonlyMap<string, Task | null>;
 
 const retryLimits = { firstMs: 1_000, maxMs: 3_600_000 };
 
+/** How long a task waits after so many failed attempts. */
+export function retryAfterMs(attempts: number): number {
+  return backoffMs(attempts, retryLimits);
+}
+
 /** Collects the changes of an entry's commands and steps to a table, which stays as it is. */
 export class TaskDraft {
   /** By how much the tasks have grown in memory, and the size of those that were added. */
@@ -80,7 +85,7 @@ export class TaskDraft {
       ...task,
       attempts,
       failure: this.texts.admit(task, failure),
-      dueMs: this.nowMs + backoffMs(attempts, retryLimits),
+      dueMs: this.nowMs + retryAfterMs(attempts),
     });
   }
 
@@ -112,7 +117,7 @@ export class TaskDraft {
       task.failure ??
       (attempts > 1 ? this.texts.admit(task, "its replica has not reported an outcome") : null);
     // An effect that ends its process backs off too.
-    const dueMs = nowMs + Math.max(claimMs, backoffMs(attempts, retryLimits));
+    const dueMs = nowMs + Math.max(claimMs, retryAfterMs(attempts));
     this.put(task.key, { ...task, attempts, failure, dueMs });
     return { key: task.key, attempts, nowMs };
   }

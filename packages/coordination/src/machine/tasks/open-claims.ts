@@ -3,11 +3,16 @@
  * claims are read from the log. For the rows of the checkpoint, only their due times bound a claim.
  */
 
-import { backoffMs } from "@quorate/foundation";
-import { type Claim, claimMs, type DecodedEntry, decodeOutcomes, kindOf, type Task } from "@quorate/machine";
+import {
+  type Claim,
+  claimMs,
+  type DecodedEntry,
+  decodeOutcomes,
+  kindOf,
+  retryAfterMs,
+  type Task,
+} from "@quorate/machine";
 import type { ChangeLog } from "../change-log.ts";
-
-const retryAfterMs = (attempts: number): number => backoffMs(attempts, { firstMs: 1_000, maxMs: 3_600_000 });
 
 export class OpenClaims {
   readonly log: ChangeLog;

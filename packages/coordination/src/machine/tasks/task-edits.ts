@@ -2,7 +2,7 @@
  * An operator's removal and retry of timers and effects. Many tasks take several entries, so an error may leave some of them changed.
  */
 
-import { type DecodedEntry, type Task, TaskDraft } from "@quorate/machine";
+import { type DecodedEntry, type Task, TaskDraft, taskBytes } from "@quorate/machine";
 import type { ChangeLog } from "../change-log.ts";
 import type { MachineKeys } from "../machine-keys.ts";
 import { writeOperatorEntry } from "../operator-entry.ts";
@@ -24,8 +24,6 @@ export type Retried = { readonly retried: string[]; readonly claimed: string[] }
 type Edit = { readonly before: Task; readonly after: Task | null; readonly isClaimed?: boolean };
 
 const entryTasksMax = 1_000;
-const taskBytes = (task: Task | null): number =>
-  task === null ? 0 : 80 + task.key.length + task.input.length;
 
 /**
  * Removes tasks, and resolves to the keys that the machine has had. Throws ClientError.
