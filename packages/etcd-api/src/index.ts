@@ -130,6 +130,7 @@ export {
   RenewLeasesRequest,
   RenewLeasesResponse,
 } from "./gen/holds.ts";
+export { importsService, SucceedRequest, SucceedResponse } from "./gen/imports.ts";
 export {
   CompactionRequest,
   CompactionResponse,

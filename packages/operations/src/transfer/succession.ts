@@ -2,7 +2,7 @@
  * Makes the target of an import the successor of its source, which may have granted more holds and run more slots since it was read.
  */
 
-import { importsService } from "@quorate/etcd-api/imports";
+import { importsService } from "@quorate/etcd-api";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
 import { quote } from "../text.ts";

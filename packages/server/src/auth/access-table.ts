@@ -17,13 +17,13 @@ import {
   encryptionService,
   healthService,
   holdsService,
+  importsService,
   kvService,
   leaseService,
   lockService,
   maintenanceService,
   watchService,
 } from "@quorate/etcd-api";
-import { importsService } from "@quorate/etcd-api/imports";
 import type { CallContext } from "@quorate/rpc";
 import type { AuthRejectionCode, AuthView, Principal } from "@quorate/store";
 import { toStoreDelete, toStorePut, toStoreRange, toStoreTxn } from "../protocol/kv-messages.ts";

@@ -2,7 +2,7 @@
  * quorate.imports.Imports: keeps the fencing tokens and slots of an import's source from repeating in this cluster.
  */
 
-import { importsService } from "@quorate/etcd-api/imports";
+import { importsService } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
 import type { ServerCore } from "./core.ts";
 
