@@ -35,6 +35,7 @@ export class HistoryLimit {
   /** For how many revisions each iterator has held compactions back. */
   private readonly iteratorAges = new WeakMap<object, number>();
   private sizeDue = { writes: 0, atMs: 0 };
+  private latestRevision = 0;
   private hasWarned = false;
 
   constructor(caller: Caller, keepRevisions: number | null) {
@@ -45,7 +46,7 @@ export class HistoryLimit {
   /** Records a write. The first one is checked too, for the sake of short-lived processes. */
   noteWrite(revision: number): void {
     if (this.hasWarned) return;
-    if (this.keepRevisions === null) this.checkSizeIfDue();
+    if (this.keepRevisions === null) this.checkSizeIfDue(revision);
     else this.compactIfDue(revision, this.keepRevisions);
   }
 
@@ -80,7 +81,10 @@ export class HistoryLimit {
     return lowest;
   }
 
-  private checkSizeIfDue(): void {
+  private checkSizeIfDue(revision: number): void {
+    // The writes of a batch count as one, and a new store has no history yet.
+    if (revision === this.latestRevision || revision < sizeEveryWrites) return;
+    this.latestRevision = revision;
     const nowMs = this.caller.settings.clock.now();
     if (--this.sizeDue.writes > 0 && nowMs < this.sizeDue.atMs) return;
     this.sizeDue = { writes: sizeEveryWrites, atMs: nowMs + sizeEveryMs };
