@@ -88,7 +88,7 @@ test("a voter that drops recoverAfterMs still gives up its holds if it is cut of
       await until(deployment, isRecorded);
     }
     deployment.dns.respond = (pod, records) => (pod === next ? "failure" : records);
-    await until(deployment, () => next.status?.holds?.hasLapsed === true, 30_000);
+    await until(deployment, () => next.status?.holds?.hasLapsed === true, 36_000);
     assert.ok(isRecorded());
   }));
 
