@@ -298,9 +298,11 @@ test("shared machine: its clock never goes back, follows an idle hour, and rejec
     const open = ({ client }: typeof one) => client.machine("tally", tally);
     two.skewMs = 20_000;
     const [a, b, c] = [await open(one), await open(two), await open(three)];
-    const ahead = await b.propose("context");
+    const [beforeMs, ahead] = [now(), await b.propose("context")];
     const next = await a.propose("context");
-    assert.ok(next.nowMs === ahead.nowMs && next.index > ahead.index);
+    // A time that is ahead of the proposer's clock advances more slowly than that clock.
+    assert.ok(next.nowMs >= ahead.nowMs && next.nowMs - ahead.nowMs < now() - beforeMs);
+    assert.ok(next.index > ahead.index);
     three.skewMs = 3_600_000;
     await assert.rejects(c.propose("context"), {
       code: "failed-precondition",
