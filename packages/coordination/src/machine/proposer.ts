@@ -125,7 +125,7 @@ export class Proposer {
     });
   }
 
-  /** Writes the entry that {@link ChangeReplica.isEntryDue} asks for. Throws ClientError. */
+  /** Writes an entry without a command, as {@link ChangeReplica.isEntryDue} asks for. Throws ClientError. */
   async proposeNothing(): Promise<void> {
     const timeoutMs = this.context.coordinator.caller.settings.requestTimeoutMs;
     await this.propose({ name: "", id: undefined, bytes: noBytes, timeoutMs, signal: undefined });

@@ -14,7 +14,7 @@ const firstSleepMs = 100;
 
 /** Resolves to true when the share has a task and this replica has room for it, and to false once `stopping` is aborted. */
 export async function untilDue(
-  { context, clusterClock }: TaskDeps,
+  { context, clusterClock, proposer }: TaskDeps,
   share: TaskShare,
   stopping: AbortSignal,
   hasRoom = (): boolean => true,
@@ -34,7 +34,11 @@ export async function untilDue(
       await clusterClock.check().catch(() => pause(clock, checkRetryMs, stopping));
       continue;
     }
-    if (waitMs <= 0) return true;
+    if (waitMs <= 0) {
+      if (!share.takeNotice()) return true;
+      await proposer.proposeNothing().catch(() => undefined);
+      continue;
+    }
     let isOver = false;
     const wake = (): void => {
       isOver = true;

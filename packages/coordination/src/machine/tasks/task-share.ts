@@ -22,8 +22,16 @@ import { findOwnership, type Ownership } from "./task-owners.ts";
 /** The order of timers costs an entry at each change of their owner. Once they are this late, one replica fires those of several. */
 const lateMs = 1_000;
 
-/** The queues whose first tasks are due and may be taken, and how long it is until a queue may be. */
-type Survey = { readonly ordered: DueQueue[]; readonly others: DueQueue[]; readonly waitMs: number };
+/** So long before it takes over a retry, a replica logs its time. The owner's clock may be behind, and the log's time counts for all. */
+const noticeMs = 1_000;
+
+/** The queues whose first tasks are due and may be taken, and how long it is until a queue may be, or until a notice is due. */
+type Survey = {
+  readonly ordered: DueQueue[];
+  readonly others: DueQueue[];
+  readonly waitMs: number;
+  readonly isNoticeDue: boolean;
+};
 
 /** Follows the owners' progress with a machine's timers, or with the effects of one name. */
 export class TaskShare {
@@ -33,6 +41,8 @@ export class TaskShare {
   private table: TaskTable | null = null;
   /** Since when each owner has had a due task without any progress, by the monotonic clock. */
   private readonly stalls = new Map<string, number>();
+  /** The machine's time at this replica's latest notice. */
+  private noticedMs = 0;
   private known = { serving: [] as readonly RunningReplica[], owners: new Map<string, Ownership>() };
 
   constructor(deps: TaskDeps, kind: TaskKind, isWanted: (name: string) => boolean) {
@@ -41,9 +51,16 @@ export class TaskShare {
     this.isWanted = isWanted;
   }
 
-  /** How long it is until this replica may take a task, if nothing changes. It is infinite without tasks. */
+  /** How long it is until this replica may take a task or a notice, if nothing changes. It is infinite without tasks. */
   findWaitMs(): number {
     return this.survey().waitMs;
+  }
+
+  /** Whether this replica should write an entry instead of taking a task, so that a retry becomes due for its owner too. True only once. */
+  takeNotice(): boolean {
+    const { isNoticeDue } = this.survey();
+    if (isNoticeDue) this.noticedMs = machineTimeMs(this.deps);
+    return isNoticeDue;
   }
 
   /** The tasks that this replica may take now, earliest first. It looks at most `limit` tasks ahead. The table must not change meanwhile. */
@@ -82,16 +99,19 @@ export class TaskShare {
     const queues = this.table?.queuesOf(this.kind);
     if (queues === undefined || queues.size === 0) {
       stalls.clear();
-      return { ordered, others, waitMs: Number.POSITIVE_INFINITY };
+      return { ordered, others, waitMs: Number.POSITIVE_INFINITY, isNoticeDue: false };
     }
     const nowMs = machineTimeMs(deps);
     const waiting = new Set<string>();
-    let waitMs = Number.POSITIVE_INFINITY;
+    const loggedMs = Math.max(usableState(deps)?.nowMs ?? 0, this.noticedMs);
+    let [waitMs, noticeInMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
     const mayTake = (task: Task): boolean => {
       if (task.dueMs <= nowMs) {
-        const { ownerId } = this.ownershipOf(task);
+        const { ownerId, patienceMs } = this.ownershipOf(task);
         waiting.add(ownerId);
         if (!stalls.has(ownerId)) stalls.set(ownerId, deps.context.coordinator.clock.now());
+        if (isRetry(task) && patienceMs > 0 && task.dueMs > loggedMs)
+          noticeInMs = Math.min(noticeInMs, this.patienceLeftMs(task) - noticeMs);
       }
       const leftMs = task.dueMs > nowMs ? task.dueMs - nowMs : this.patienceLeftMs(task);
       waitMs = Math.min(waitMs, leftMs);
@@ -108,7 +128,12 @@ export class TaskShare {
     // An owner's next timer may be behind another's.
     if (next === undefined || next.dueMs > nowMs)
       for (const ownerId of stalls.keys()) if (!waiting.has(ownerId)) stalls.delete(ownerId);
-    return { ordered: mayBegin ? ordered : [], others, waitMs };
+    return {
+      ordered: mayBegin ? ordered : [],
+      others,
+      waitMs: Math.min(waitMs, noticeInMs),
+      isNoticeDue: noticeInMs <= 0,
+    };
   }
 
   private follow(table: TaskTable | null): void {
