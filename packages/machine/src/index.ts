@@ -46,6 +46,7 @@ export { DueQueue } from "./tasks/due-queue.ts";
 export { describeFailure } from "./tasks/failure-texts.ts";
 export {
   claimMs,
+  handlerMs,
   idOf,
   isOrdered,
   isRetry,

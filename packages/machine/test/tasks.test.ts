@@ -16,6 +16,7 @@ import {
 import {
   ChangeBatch,
   ChangeState,
+  claimMs,
   DueQueue,
   decodeChangeEntry,
   decodeOutcomes,
@@ -240,11 +241,14 @@ test("the end of an expired claim leaves the next one alone", () => {
   const state = newState();
   apply(state, [({ emit }) => emit("mail")]);
   const claim = { kind: "claim", name: "mail" } as const;
-  for (const nowMs of [1, 30_000, 30_001]) apply(state, [claim, claim], { nowMs });
+  for (const nowMs of [1, claimMs, claimMs + 1]) apply(state, [claim, claim], { nowMs });
   const key = state.tasks.list()[0]?.key ?? "";
-  apply(state, [{ kind: "release", key, attempts: 1, failure: "late" }], { nowMs: 30_002 });
+  apply(state, [{ kind: "release", key, attempts: 1, failure: "late" }], { nowMs: claimMs + 2 });
   const { attempts, dueMs, failure } = state.tasks.get(key) ?? {};
-  assert.deepEqual([attempts, dueMs, failure], [2, 60_001, "its replica has not reported an outcome"]);
+  assert.deepEqual(
+    [attempts, dueMs, failure],
+    [2, 2 * claimMs + 1, "its replica has not reported an outcome"],
+  );
 });
 
 /** A machine with the timer `t`, which runs `work`, and sets itself again. `fire` returns the IDs of the new effects. */

@@ -26,8 +26,10 @@ export type Task = {
   readonly replicaId?: string | undefined;
 };
 
-/** A claim keeps other replicas from an effect for this long, and its handler has the same time. */
-export const claimMs = 30_000;
+/** How long the handler of an effect may run. */
+export const handlerMs = 30_000;
+/** A claim keeps other replicas from an effect for this long. The margin lets its replica log a timeout before the next one takes it. */
+export const claimMs = handlerMs + 400;
 
 /** The row, its fields, and its places in the table and the queue. */
 const rowHeapBytes = objectHeapBytes.plain + objectHeapBytes.bytes + 280;

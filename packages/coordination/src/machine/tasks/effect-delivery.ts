@@ -10,7 +10,15 @@ import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { aborted, pause } from "@quorate/foundation";
 import { beginTrace } from "@quorate/foundation/operation-trace";
 import { ByteReader } from "@quorate/foundation/record-reader";
-import { type Claim, claimMs, idOf, messageOf, readValue, type Task, type TaskStep } from "@quorate/machine";
+import {
+  type Claim,
+  handlerMs,
+  idOf,
+  messageOf,
+  readValue,
+  type Task,
+  type TaskStep,
+} from "@quorate/machine";
 import { untilDue } from "./due-wait.ts";
 import { isWaiting, machineTimeMs, type TaskDeps } from "./task-deps.ts";
 import { TaskShare } from "./task-share.ts";
@@ -94,14 +102,14 @@ export class EffectDelivery {
   private async deliver({ key, attempts, nowMs }: Claim): Promise<void> {
     const { deps, stopping } = this;
     const task = deps.follower.state?.tasks.get(key) ?? null;
-    const leftMs = Math.min(claimMs, nowMs + claimMs - machineTimeMs(deps));
+    const leftMs = Math.min(handlerMs, nowMs + handlerMs - machineTimeMs(deps));
     if (task?.attempts !== attempts) return;
     const release = (failure: string | null) => this.log({ kind: "release", key, attempts, failure });
     if (stopping.aborted || leftMs <= 0) return release(null);
     const call = new AbortController();
     const { signal } = call;
     const timeOut = (): void =>
-      call.abort(new ClientError("timeout", `its handler has not ended within ${claimMs / 1_000} s`));
+      call.abort(new ClientError("timeout", `its handler has not ended within ${handlerMs / 1_000} s`));
     const cancel = setWaitTimer(deps.context.coordinator.clock, timeOut, leftMs, 0);
     this.calls.add(call);
     const run = { kind: "effect", name: this.name, machine: deps.context.name } as const;
