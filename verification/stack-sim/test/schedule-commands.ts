@@ -7,14 +7,18 @@
  */
 
 import assert from "node:assert/strict";
-import { ClientError, type JobContext, type ScheduleOptions, type ScheduleRun } from "@quorate/client";
+import type { JobContext, ScheduleOptions, ScheduleRun } from "@quorate/client";
 import { limitRuns } from "@quorate/client/embedded";
-import { type CommandLine, type Directive, parseCommandLine } from "@quorate/testkit/transcript";
 import { wrapDial } from "../src/workloads/wrap-dial.ts";
 import { dropped, originMs, type Scene, type ScriptedClient } from "./scripted-clients.ts";
-
-/** The values of a command's `key=value` arguments. */
-type Values = Readonly<Record<string, string>>;
+import {
+  type Command,
+  type Commands,
+  codeOf,
+  formatSeconds,
+  parseTime,
+  type Values,
+} from "./scripted-transcripts.ts";
 
 type Replica = {
   readonly scripted: ScriptedClient;
@@ -93,7 +97,7 @@ const operatorCommands: Record<
 };
 
 /** Runs the directives of one transcript. */
-export class ScheduleCommands {
+export class ScheduleCommands implements Commands {
   private readonly scene: Scene;
   private readonly operator: ScriptedClient["client"];
   private readonly replicas = new Map<string, Replica>();
@@ -107,10 +111,7 @@ export class ScheduleCommands {
     })).client;
   }
 
-  /** Resolves to the directive's output. */
-  async run(directive: Directive): Promise<string> {
-    const further = directive.input === "" ? [] : directive.input.split("\n").map(parseCommandLine);
-    for (const line of [directive, ...further]) await this.runLine(line);
+  takeOutput(): string[] {
     const events = replicaNames.flatMap(
       (name) =>
         this.replicas
@@ -118,17 +119,13 @@ export class ScheduleCommands {
           ?.events.splice(0)
           .map((event) => `${name} ${event}`) ?? [],
     );
-    return [...events, ...this.results.splice(0)].join("\n") || "nothing";
+    return [...events, ...this.results.splice(0)];
   }
 
-  private async runLine({ command, args, problem }: CommandLine): Promise<void> {
-    assert.equal(problem, null);
+  async run({ command, words, values }: Command): Promise<void> {
     const { scene, results } = this;
-    const words = args.filter(({ values }) => values.length === 0).map(({ key }) => key);
-    const values = Object.fromEntries(args.flatMap(({ key, values }) => values.map((value) => [key, value])));
     const [word = "job"] = words;
     const [forReplica, forOperator] = [replicaCommands[command], operatorCommands[command]];
-    if (command === "until") return scene.sleepUntil(parseTime(word));
     if (forReplica !== undefined) {
       for (const name of words) forReplica(this.replicaOf(name), values, scene);
       return;
@@ -222,24 +219,14 @@ function optionsOf({ events }: Replica, values: Values): ScheduleOptions {
   return { ...Object.fromEntries(given), onError: (error) => events.push(`reports ${codeOf(error)}`) };
 }
 
-function codeOf(error: unknown): string {
-  return error instanceof ClientError ? error.code : (error as Error).message;
-}
-
 /** A time is a single date. */
 function timeOf(when: string): string | Date {
   return when.includes(":") ? new Date(originMs + parseTime(when)) : when;
 }
 
-function parseTime(text: string): number {
-  const [minutes, seconds] = text.split(":");
-  return 60_000 * Number(minutes) + 1000 * Number(seconds);
-}
-
 function formatSlot(slot: Date): string {
   const seconds = (slot.getTime() - originMs) / 1000;
-  if (!Number.isInteger(seconds)) return "on request";
-  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
+  return Number.isInteger(seconds) ? formatSeconds(seconds) : "on request";
 }
 
 function formatRun({ slot, attempt, status, detail }: ScheduleRun): string {
