@@ -18,7 +18,7 @@ import { type ProcessRecord, shardKeys } from "../shard-layout.ts";
 import type { KnownHold } from "../shard-view.ts";
 import type { Host, ShardHold } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
-import { KeyObject, type ShardState } from "./key-object.ts";
+import { KeyObject, type ShardOfKey } from "./key-object.ts";
 import { SignalCarrier } from "./signal-carrier.ts";
 
 /** Each is called at most once. */
@@ -34,7 +34,7 @@ export type ShardEvents = {
 const admitAfterMs = 1_000;
 
 /** The hold of a shard, and the objects of its keys. */
-export class HeldShard implements ShardState {
+export class HeldShard implements ShardOfKey {
   readonly id: string;
   readonly token: number;
   reason: ClientError | null = null;
@@ -78,15 +78,15 @@ export class HeldShard implements ShardState {
   /** Reading the clock ends a lease that has expired, and so this hold. */
   readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
 
-  holdFor(key: string, life: Cancellation): ShardHold {
+  holdFor(key: string, cancellation: Cancellation): ShardHold {
     const { token, lease } = this;
     const throwIfLost = (): void => {
       lease.isHeld();
-      const reason = this.reason ?? life.reason;
+      const reason = this.reason ?? cancellation.reason;
       if (reason !== null) throw reason;
     };
     const held = heldCondition(this.host.view.prefix + shardKeys.held + this.id, token, lease);
-    return Object.assign(new SignalCarrier(life), { key, fencingToken: token, held, throwIfLost });
+    return Object.assign(new SignalCarrier(cancellation), { key, fencingToken: token, held, throwIfLost });
   }
 
   /** Why it does not take a request now; null if it does. */

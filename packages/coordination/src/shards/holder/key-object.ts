@@ -1,5 +1,12 @@
 /**
  * One key at its holder: the calls that wait for it, and the objects that `open` returns for it, one after the other.
+ *
+ * ```
+ * closed → opening → open → stopping → disposing → closed
+ *             └ `open` throws → closed, and for a listed key → backing-off → closed
+ * ```
+ *
+ * Only the life cycle changes the state, and never inside a call of a public method. Everything else ends an object by aborting its signal.
  */
 
 import { Cancellation } from "@quorate/etcd-client/abort";
@@ -17,7 +24,7 @@ import type { Evictable } from "./object-pool.ts";
 import { type OpenObject, runMethod, runStream, turnIfDue } from "./run-method.ts";
 
 /** What a key needs of its shard. */
-export type ShardState = {
+export type ShardOfKey = {
   /** Why its hold has ended; null while it lasts. */
   readonly reason: ClientError | null;
   /** False once only admitted calls may begin. */
@@ -25,13 +32,47 @@ export type ShardState = {
   readonly isExclusive: () => boolean;
   /** Whether a drain lets this key begin an admitted call. */
   admits(object: KeyObject): boolean;
-  /** The hold of one object, whose signal `life` aborts. */
-  holdFor(key: string, life: Cancellation): ShardHold;
+  /** The hold of one object, whose signal `cancellation` aborts. */
+  holdFor(key: string, cancellation: Cancellation): ShardHold;
   /** Called when a key is no longer awaited. */
   noteQuiet(): void;
   /** Called when a key has no object, and will open none. */
   forget(key: string): void;
 };
+
+/** In the states that have an object, `cancellation` aborts the signal of its hold. */
+type KeyState =
+  /** No object exists. */
+  | { readonly phase: "closed" }
+  /** The program's `open` is running. Calls wait. */
+  | { readonly phase: "opening"; readonly cancellation: Cancellation }
+  | OpenState
+  /** The signal is aborted, and the running call or streams have yet to end. Calls wait for the next object. */
+  | { readonly phase: "stopping"; readonly cancellation: Cancellation; readonly calls: RunningCalls }
+  /** The program's disposal is running. Calls wait for the next object. */
+  | { readonly phase: "disposing"; readonly cancellation: Cancellation }
+  /** A listed key waits after its `open` has thrown. `delay` ends that wait early. */
+  | { readonly phase: "backing-off"; readonly delay: AbortController };
+
+/** The object takes calls until its signal is aborted. The state changes a microtask after that. */
+type OpenState = {
+  readonly phase: "open";
+  readonly cancellation: Cancellation;
+  readonly calls: RunningCalls;
+  readonly object: OpenObject;
+};
+
+/** The calls and streams that one object has begun. */
+type RunningCalls = {
+  /** The loop over the queue; null while no call can begin. */
+  loop: Promise<void> | null;
+  /** The call whose method is running. */
+  current: Invocation | null;
+  /** The streams whose generators have not ended, each with the promise of that end; null before the first. */
+  streams: Map<Invocation, Promise<void>> | null;
+};
+
+const closed: KeyState = { phase: "closed" };
 
 /** As for a singleton's task. */
 const restartLimits = { firstMs: 500, maxMs: 30_000, jitter: 0.2 };
@@ -47,24 +88,16 @@ export class KeyObject {
   /** When its latest admitted call began. */
   admittedAtMs = Number.NEGATIVE_INFINITY;
   private readonly host: Host;
-  private readonly shard: ShardState;
+  private readonly shard: ShardOfKey;
   /** Its own, so that a close that this key's code awaits still waits for the other keys. */
   private readonly owner: WorkOwner;
-  /** Resolves when the last object has ended; null before the first. */
-  private living: Promise<void> | null = null;
-  private phase: "closed" | "opening" | "open" | "disposing" = "closed";
-  /** Has the signal of the present object, from `open` until its disposal has ended. */
-  private life: Cancellation | null = null;
-  /** Ends the wait after a failed `open`. */
-  private backoff: AbortController | null = null;
-  private object: OpenObject | null = null;
-  /** The loop over the queue, and the call that it runs. */
-  private serving: Promise<void> | null = null;
-  private running: Invocation | null = null;
-  private streams: Map<Invocation, Promise<void>> | null = null;
+  private state: KeyState = closed;
+  /** Opens objects for as long as one is wanted, and resolves when the last has ended; null while it does not run. */
+  private lifeCycle: Promise<void> | null = null;
+  /** When a call or stream last ended. */
   private usedMs = 0;
 
-  constructor(host: Host, shard: ShardState, key: string) {
+  constructor(host: Host, shard: ShardOfKey, key: string) {
     this.host = host;
     this.shard = shard;
     this.key = key;
@@ -73,11 +106,19 @@ export class KeyObject {
 
   /** Whether a drain waits for it: it runs a call, or is opening or stopping. The `open` of a listed key may be its whole task. */
   get isAwaited(): boolean {
-    return (
-      this.serving !== null ||
-      (this.life !== null && this.life.reason !== null) ||
-      (this.phase === "opening" && this.host.mode === "hash")
-    );
+    const { state } = this;
+    switch (state.phase) {
+      case "closed":
+      case "backing-off":
+        return false;
+      case "opening":
+        return this.host.mode === "hash" || state.cancellation.reason !== null;
+      case "open":
+        return state.calls.loop !== null || state.cancellation.reason !== null;
+      case "stopping":
+      case "disposing":
+        return true;
+    }
   }
 
   /** Whether no further call may wait. */
@@ -90,48 +131,52 @@ export class KeyObject {
 
   /** What has not ended, for an operator. */
   get work(): string {
-    if (this.running !== null) return `the method ${this.running.request.method}`;
-    const [stream] = this.streams?.keys() ?? [];
+    const { calls } = this;
+    if (calls?.current) return `the method ${calls.current.request.method}`;
+    const [stream] = calls?.streams?.keys() ?? [];
     if (stream !== undefined) return `the stream ${stream.request.method}`;
-    return this.phase === "opening" ? "open" : "its disposal";
+    return this.state.phase === "opening" ? "open" : "its disposal";
   }
 
   /** Resolves when its work has ended, once the shard's hold has ended. */
   get ended(): Promise<void> {
-    return this.living ?? Promise.resolve();
+    return this.lifeCycle ?? Promise.resolve();
   }
 
   /** Opens the object, or runs the calls, if the shard allows that. */
   wake(): void {
-    const { object, host } = this;
-    if (object !== null) this.serving ??= host.inOwnContext(() => this.serve(object));
-    else if (this.isWanted) this.living ??= host.inOwnContext(() => this.live());
+    const { state, host } = this;
+    if (state.phase === "open") state.calls.loop ??= host.inOwnContext(() => this.serve(state));
+    else if (this.isWanted) this.lifeCycle ??= host.inOwnContext(() => this.runLifeCycle());
   }
 
   /** Refuses the calls that wait, and stops the object. */
   cutOff(reason: ClientError): void {
-    this.backoff?.abort(reason);
-    this.life?.abort(reason);
+    const { state } = this;
+    if (state.phase === "backing-off") state.delay.abort(reason);
+    else if (state.phase !== "closed") state.cancellation.abort(reason);
     for (const call of this.queue.items()) call.finish(moved);
     this.stop(reason);
   }
 
   /** Aborts the signals of the object and its running call, and cuts off its streams. Returns false if there is no object. */
   stop(reason: ClientError): boolean {
-    this.life?.abort(reason);
-    for (const call of this.streams?.keys() ?? []) {
+    const { state, calls } = this;
+    if (state.phase === "closed" || state.phase === "backing-off") return false;
+    state.cancellation.abort(reason);
+    for (const call of calls?.streams?.keys() ?? []) {
       call.finish(moved);
       call.cancellation.abort(reason);
     }
-    this.running?.cancellation.abort(reason);
-    return this.life !== null;
+    calls?.current?.cancellation.abort(reason);
+    return true;
   }
 
   /** Tells the caller of the running method that it will get no result. */
   abandon(reason: ClientError): void {
-    const { running } = this;
-    if (running?.request.isStream === true) running.finish(moved);
-    else running?.failAfterStart(reason);
+    const call = this.calls?.current;
+    if (call?.request.isStream === true) call.finish(moved);
+    else call?.failAfterStart(reason);
   }
 
   /** Lets a drain run the nested calls that wait, and for their order the calls ahead of them. */
@@ -142,28 +187,38 @@ export class KeyObject {
     this.wake();
   }
 
+  /** Ends an open object that has no call or stream. Returns whether it has done so. */
   closeIfIdle(): boolean {
-    if (this.isUsed || this.life?.reason !== null) return false;
-    this.life.abort(new ClientError("closed", `${this.subject} was idle`));
+    const { state } = this;
+    if (state.phase !== "open" || state.cancellation.reason !== null || this.isUsed(state)) return false;
+    state.cancellation.abort(new ClientError("closed", `${this.subject} was idle`));
     return true;
   }
 
-  private get isUsed(): boolean {
-    for (const { isOver } of this.streams?.keys() ?? []) if (!isOver) return true;
-    return this.serving !== null || this.queue.size > 0;
+  /** Null in the states in which no call or stream runs. */
+  private get calls(): RunningCalls | null {
+    const { state } = this;
+    return state.phase === "open" || state.phase === "stopping" ? state.calls : null;
+  }
+
+  private isUsed({ calls }: OpenState): boolean {
+    for (const { isOver } of calls.streams?.keys() ?? []) if (!isOver) return true;
+    return calls.loop !== null || this.queue.size > 0;
   }
 
   private noteUse(): void {
     const { host } = this;
     this.usedMs = host.coordinator.clock.now();
-    if (host.mode === "hash" && this.object !== null) host.pool.noteUse(this);
+    if (host.mode === "hash" && this.state.phase === "open") host.pool.noteUse(this);
   }
 
+  /** The first call that waits, if the shard lets it begin. */
   private get nextCall(): Invocation | undefined {
     const call = this.queue.first ?? undefined;
     return this.shard.isServing || (call?.isAdmitted === true && this.shard.admits(this)) ? call : undefined;
   }
 
+  /** Whether the key needs an object: it is listed, or a call could begin. */
   private get isWanted(): boolean {
     const { shard } = this;
     return (
@@ -171,7 +226,7 @@ export class KeyObject {
     );
   }
 
-  private async live(): Promise<void> {
+  private async runLifeCycle(): Promise<void> {
     const { host, shard } = this;
     const { clock, random } = host.coordinator;
     const { standing } = host.coordinator.shutdown.work;
@@ -182,61 +237,65 @@ export class KeyObject {
     await Promise.resolve();
     for (let failures = 0; this.isWanted && shard.isExclusive();) {
       const startMs = clock.now();
-      if ((await this.liveOnce()) || host.mode === "hash") continue;
+      if ((await this.runObject()) || host.mode === "hash") continue;
       failures = clock.now() - startMs > restartLimits.maxMs ? 1 : failures + 1;
       if (shard.reason !== null) break;
-      this.backoff = new AbortController();
-      await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), this.backoff.signal);
-      this.backoff = null;
+      const delay = new AbortController();
+      this.state = { phase: "backing-off", delay };
+      await pause(waitClock(clock, 0), backoffMs(failures, restartLimits, random), delay.signal);
+      this.state = closed;
     }
     host.counts.objects--;
     host.pool.add(-1);
     standing.delete(this.owner);
-    this.living = null;
+    this.lifeCycle = null;
     if (this.queue.size === 0) shard.forget(this.key);
   }
 
-  /** Resolves to false if `open` has thrown. */
-  private async liveOnce(): Promise<boolean> {
+  /** Takes one object from its `open` to the end of its disposal. Resolves to false if `open` has thrown. */
+  private async runObject(): Promise<boolean> {
     const { host, shard, key } = this;
     const { shutdown } = host.coordinator;
-    const life = new Cancellation();
-    const hold = shard.holdFor(key, life);
-    [this.phase, this.life] = ["opening", life];
+    const cancellation = new Cancellation();
+    const hold = shard.holdFor(key, cancellation);
+    this.state = { phase: "opening", cancellation };
     try {
       const methods = await shutdown.work.call(host.mode === "key" ? "task" : "job", this.owner, hold, () =>
         host.open(hold),
       );
-      await this.stayOpen({ host, owner: this.owner, hold, life, methods, isExclusive: shard.isExclusive });
+      const object = { host, owner: this.owner, hold, methods, isExclusive: shard.isExclusive };
+      await this.serveAndDispose(object, cancellation);
       return true;
     } catch (thrown) {
-      if (life.reason !== null && isCausedByAbort(thrown, life.signal)) return true;
-      life.abort(new ClientError("closed", `${this.subject} has failed to open`, { cause: thrown }));
+      if (cancellation.reason !== null && isCausedByAbort(thrown, cancellation.signal)) return true;
+      cancellation.abort(new ClientError("closed", `${this.subject} has failed to open`, { cause: thrown }));
       for (const call of this.queue.items()) call.failWith("open", thrown, "refused");
       host.report(new Error(`open has failed for ${this.subject}: ${messageOf(thrown)}`, { cause: thrown }));
       return false;
     } finally {
-      [this.phase, this.life] = ["closed", null];
+      this.state = closed;
       shard.noteQuiet();
     }
   }
 
   /** Serves until the signal is aborted, waits for the object's work, and disposes of it. Never rejects. */
-  private async stayOpen(object: OpenObject): Promise<void> {
+  private async serveAndDispose(object: OpenObject, cancellation: Cancellation): Promise<void> {
     const { host } = this;
     const { shutdown } = host.coordinator;
-    [this.phase, this.object] = ["open", object];
-    const cancelIdle = host.mode === "hash" ? this.closeWhenIdle() : null;
+    const calls: RunningCalls = { loop: null, current: null, streams: null };
+    const state: OpenState = { phase: "open", cancellation, calls, object };
+    this.state = state;
+    const cancelIdle = host.mode === "hash" ? this.closeWhenIdle(state) : null;
     this.wake();
-    await whenAborted(object.life);
+    await whenAborted(cancellation);
     cancelIdle?.();
-    this.object = null;
+    this.state = { phase: "stopping", cancellation, calls };
     host.pool.forget(this);
-    await this.serving;
+    await calls.loop;
     // A generator that ignores its signal waits for an item that nobody would get. It passes on like any hold whose work does not end.
-    const streams = Promise.all([...(this.streams?.values() ?? [])]);
-    if ((this.streams?.size ?? 0) > 0) await shutdown.mayPassOn(streams, host.ttlSeconds);
-    [this.phase, this.streams] = ["disposing", null];
+    const streams = Promise.all([...(calls.streams?.values() ?? [])]);
+    if ((calls.streams?.size ?? 0) > 0) await shutdown.mayPassOn(streams, host.ttlSeconds);
+    this.state = { phase: "disposing", cancellation };
     try {
       const methods = object.methods as Partial<AsyncDisposable & Disposable> | undefined;
       const dispose = methods?.[Symbol.asyncDispose] ?? methods?.[Symbol.dispose];
@@ -249,31 +308,34 @@ export class KeyObject {
     }
   }
 
-  private async serve(object: OpenObject): Promise<void> {
+  /** Runs the calls that wait, one at a time, until none may begin. */
+  private async serve(state: OpenState): Promise<void> {
     const { host, shard } = this;
+    const { object, cancellation, calls } = state;
     // The caller stores the promise of this loop first.
     await turnIfDue(host);
     for (
       let call = this.nextCall;
-      call !== undefined && shard.isExclusive() && object.life.reason === null;
+      call !== undefined && shard.isExclusive() && cancellation.reason === null;
       call = this.nextCall
     ) {
       this.queue.delete(call);
-      this.running = call;
+      calls.current = call;
       if (call.isAdmitted) this.admittedAtMs = host.coordinator.clock.now();
       const iterator = await runMethod(object, call);
-      this.running = null;
-      if (iterator !== null) this.addStream(object, call, iterator);
+      calls.current = null;
+      if (iterator !== null) this.addStream(state, call, iterator);
       if (this.queue.size > 0) await turnIfDue(host);
     }
     this.noteUse();
-    this.serving = null;
+    calls.loop = null;
     shard.noteQuiet();
   }
 
-  private addStream(object: OpenObject, call: Invocation, iterator: AsyncIterator<unknown>): void {
-    if (object.life.reason !== null) call.finish(moved);
-    const streams = (this.streams ??= new Map<Invocation, Promise<void>>());
+  private addStream(state: OpenState, call: Invocation, iterator: AsyncIterator<unknown>): void {
+    const { object, cancellation, calls } = state;
+    if (cancellation.reason !== null) call.finish(moved);
+    const streams = (calls.streams ??= new Map<Invocation, Promise<void>>());
     const remove = (): void => {
       streams.delete(call);
       this.noteUse();
@@ -281,15 +343,15 @@ export class KeyObject {
     streams.set(call, runStream(object, call, iterator).then(remove));
   }
 
-  /** Returns the function that cancels this. */
-  private closeWhenIdle(): () => void {
+  /** Ends the object when it has not been used for `idleMs`. Returns the function that cancels this. */
+  private closeWhenIdle(state: OpenState): () => void {
     const { clock } = this.host.coordinator;
     const { idleMs } = this.host;
     let cancel = (): void => undefined;
     const wait = (delayMs: number): void => {
       const { usedMs } = this;
       const check = (): void => {
-        if (this.isUsed) wait(idleMs);
+        if (this.isUsed(state)) wait(idleMs);
         else if (this.usedMs !== usedMs) wait(Math.max(0, this.usedMs + idleMs - clock.now()));
         else this.closeIfIdle();
       };
@@ -304,6 +366,8 @@ export class KeyObject {
   }
 }
 
-function whenAborted(life: Cancellation): Promise<unknown> {
-  return life.reason === null ? new Promise((resolve) => (life.listener = resolve)) : Promise.resolve();
+function whenAborted(cancellation: Cancellation): Promise<unknown> {
+  return cancellation.reason === null
+    ? new Promise((resolve) => (cancellation.listener = resolve))
+    : Promise.resolve();
 }

@@ -2,7 +2,6 @@
  * Runs one method of an object, or one generator, and replies for it. A result or an item leaves only under a valid hold.
  */
 
-import type { Cancellation } from "@quorate/etcd-client/abort";
 import { ClientError, toClientError } from "@quorate/etcd-client/error";
 import type { WorkOwner } from "@quorate/etcd-client/running-work";
 import { costOf, decodeValue, encodeValue, failed, moved } from "../exchange.ts";
@@ -15,8 +14,6 @@ export type OpenObject = {
   readonly host: Host;
   readonly owner: WorkOwner;
   readonly hold: ShardHold;
-  /** Aborts the hold's signal. */
-  readonly life: Cancellation;
   /** What `open` has returned. */
   readonly methods: unknown;
   /** Whether no other process can have the key yet. It reads the clock. */
