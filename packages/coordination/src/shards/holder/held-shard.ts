@@ -1,16 +1,16 @@
 /**
  * One shard that this process holds, from its claim until it may pass on.
  *
- * A drain queues new calls, lets running ones finish, stops the objects and disposes of them, and then refuses the queue. A method or a
- * disposal may await a call into its own shard, so after each second the drain admits such nested calls, which may open an object again.
- * They begin only while it waits for another key. After five seconds it aborts the signals, unless only admitted calls are still running,
- * which have five seconds each.
+ * ```
+ * serving → draining → closed → ended
+ * ```
+ *
+ * Each state before `ended` can also change to `lost`, and from there to `ended`.
  */
 
 import { type Cancellation, onAbort } from "@quorate/etcd-client/abort";
 import { ClientError } from "@quorate/etcd-client/error";
 import type { Lease } from "@quorate/etcd-client/lease";
-import { patienceMs } from "@quorate/etcd-client/running-work";
 import { lostError } from "../../errors.ts";
 import { heldCondition } from "../../hold.ts";
 import { failed, moved, type Reply, type Request, waitingMax } from "../exchange.ts";
@@ -19,6 +19,7 @@ import type { KnownHold } from "../shard-view.ts";
 import type { Host, ShardHold } from "./host.ts";
 import type { Invocation } from "./invocation.ts";
 import { KeyObject, type ShardOfKey } from "./key-object.ts";
+import { ShardDrain } from "./shard-drain.ts";
 import { SignalCarrier } from "./signal-carrier.ts";
 
 /** Each is called at most once. */
@@ -31,28 +32,31 @@ export type ShardEvents = {
   readonly onEnded: (shard: HeldShard) => void;
 };
 
-const admitAfterMs = 1_000;
+/** `reason` is the first cause of the hold's end. `drain` is null if the shard was lost while it was serving. */
+type ShardState =
+  /** All calls may begin. */
+  | { readonly phase: "serving" }
+  /** The shard is to move. Calls wait, unless the drain admits them. */
+  | { readonly phase: "draining"; readonly drain: ShardDrain }
+  /** All signals are aborted, and calls are refused. No other process can have the shard yet, so a running method may still reply. */
+  | { readonly phase: "closed"; readonly reason: ClientError; readonly drain: ShardDrain }
+  /** As `closed`, but another process may have the shard, so no result leaves. Its work is awaited at most for the TTL. */
+  | { readonly phase: "lost"; readonly reason: ClientError; readonly drain: ShardDrain | null }
+  /** Its key may be deleted. Work that was given up may still be running. */
+  | { readonly phase: "ended"; readonly reason: ClientError };
+
+const serving: ShardState = { phase: "serving" };
 
 /** The hold of a shard, and the objects of its keys. */
 export class HeldShard implements ShardOfKey {
   readonly id: string;
   readonly token: number;
-  reason: ClientError | null = null;
-  isServing = true;
   private readonly host: Host;
   private readonly lease: Lease;
   private readonly events: ShardEvents;
   private readonly objects = new Map<string, KeyObject>();
-  private isLost = false;
-  /** Whether a drain has lasted five seconds. */
-  private isOverdue = false;
-  /** Cancels the timer of a drain; null without one. */
-  private cancelTimer: (() => void) | null = null;
   private readonly forgetLease: () => void;
-  /** The keys whose work a drain is waiting for. */
-  private awaited: KeyObject[] = [];
-  /** When a drain first stopped the objects, and the timer of `stopTimeoutMs` from then. */
-  private stop: { readonly atMs: number; readonly cancel: () => void } | null = null;
+  private state: ShardState = serving;
 
   constructor(host: Host, { shard, token }: KnownHold, lease: Lease, events: ShardEvents) {
     const { view } = host;
@@ -63,6 +67,15 @@ export class HeldShard implements ShardOfKey {
     this.lease = lease;
     this.events = events;
     if (host.mode === "key") this.objectOf(shard.slice(shard.indexOf("/") + 1)).wake();
+  }
+
+  get isServing(): boolean {
+    return this.state.phase === "serving";
+  }
+
+  get reason(): ClientError | null {
+    const { state } = this;
+    return state.phase === "serving" || state.phase === "draining" ? null : state.reason;
   }
 
   /** The keys whose work has not ended. */
@@ -76,7 +89,8 @@ export class HeldShard implements ShardOfKey {
   }
 
   /** Reading the clock ends a lease that has expired, and so this hold. */
-  readonly isExclusive = (): boolean => this.lease.isHeld() && !this.isLost;
+  readonly isExclusive = (): boolean =>
+    this.lease.isHeld() && this.state.phase !== "lost" && this.state.phase !== "ended";
 
   holdFor(key: string, cancellation: Cancellation): ShardHold {
     const { token, lease } = this;
@@ -107,66 +121,38 @@ export class HeldShard implements ShardOfKey {
     object.wake();
   }
 
+  /** Begins to give the shard up. */
   drain(): void {
     if (!this.isServing) return;
-    const { clock } = this.host.coordinator;
-    this.isServing = false;
-    const wait = (waitedMs: number): void => {
-      this.cancelTimer = clock.setTimer(() => {
-        this.isOverdue = waitedMs + admitAfterMs >= patienceMs;
-        if (this.isOverdue && !this.awaitsOnlyCallsSince(clock.now() - patienceMs)) {
-          this.close(this.movedError());
-          return this.events.onBlocked(this);
-        }
-        wait(waitedMs + admitAfterMs);
-        for (const object of this.objects.values()) object.admitNested();
-      }, admitAfterMs);
-    };
-    wait(0);
-    this.noteQuiet();
+    const drain = new ShardDrain(this.host, {
+      objects: this.objects,
+      close: (reason) => this.close(reason),
+      onBlocked: () => this.events.onBlocked(this),
+    });
+    this.state = { phase: "draining", drain };
+    drain.advance();
   }
 
   /** Ends the hold at once, because another process may have the shard. */
   lose(reason: ClientError): void {
-    if (this.isLost) return;
-    this.isLost = true;
+    const { state } = this;
+    if (state.phase === "lost" || state.phase === "ended") return;
+    const drain = state.phase === "serving" ? null : state.drain;
+    this.state = { phase: "lost", reason: this.reason ?? reason, drain };
     for (const object of this.objects.values()) object.abandon(reason);
-    this.close(reason);
+    if (state.phase !== "closed") this.cutOff(reason, drain);
   }
 
   noteQuiet(): void {
-    if (this.isServing || this.reason !== null) return;
-    while (this.awaited.at(-1)?.isAwaited === false) this.awaited.pop();
-    if (this.awaited.length > 0) return;
-    const objects = [...this.objects.values()];
-    this.awaited = objects.filter(({ isAwaited }) => isAwaited);
-    if (this.awaited.length > 0) return;
-    const reason = this.movedError();
-    this.awaited = objects.filter((object) => object.stop(reason));
-    if (this.awaited.length === 0) return this.close(reason);
-    const { coordinator, stopTimeoutMs } = this.host;
-    const { clock } = coordinator;
-    this.stop ??= {
-      atMs: clock.now(),
-      cancel: clock.setTimer(() => this.close(reason), Math.min(stopTimeoutMs, patienceMs)),
-    };
+    if (this.state.phase === "draining") this.state.drain.advance();
   }
 
   admits(object: KeyObject): boolean {
-    return (
-      !this.isOverdue && this.awaited.findLast((other) => other !== object && other.isAwaited) !== undefined
-    );
+    return this.state.phase === "draining" && this.state.drain.admits(object);
   }
 
   forget(key: string): void {
     this.objects.delete(key);
-  }
-
-  /** Whether the drain waits only for calls that it has admitted after that time, or for the disposals that follow them. */
-  private awaitsOnlyCallsSince(atMs: number): boolean {
-    return [...this.objects.values()].every(
-      ({ isAwaited, admittedAtMs }) => !isAwaited || admittedAtMs > atMs,
-    );
   }
 
   private objectOf(key: string): KeyObject {
@@ -175,22 +161,29 @@ export class HeldShard implements ShardOfKey {
     return object;
   }
 
+  /** Ends a drain. */
   private close(reason: ClientError): void {
-    if (this.reason !== null) return;
-    this.isServing = false;
-    this.reason = reason;
-    for (const object of this.objects.values()) object.cutOff(reason);
-    void this.passOn();
+    const { state } = this;
+    if (state.phase !== "draining") return;
+    this.state = { phase: "closed", reason, drain: state.drain };
+    this.cutOff(reason, state.drain);
   }
 
-  private async passOn(): Promise<void> {
+  /** Runs once, when the shard gets its `reason`. */
+  private cutOff(reason: ClientError, drain: ShardDrain | null): void {
+    for (const object of this.objects.values()) object.cutOff(reason);
+    void this.passOn(reason, drain);
+  }
+
+  /** Waits until the work has ended or may be given up, and then ends the hold. */
+  private async passOn(reason: ClientError, drain: ShardDrain | null): Promise<void> {
     const { coordinator, owner, stopTimeoutMs, ttlSeconds, view } = this.host;
     const { shutdown, caller } = coordinator;
     const ended = this.workEnded;
     const nowMs = coordinator.clock.now();
-    const leftMs = Math.max(0, (this.stop?.atMs ?? nowMs) + stopTimeoutMs - nowMs);
+    const leftMs = Math.max(0, (drain?.stoppedAtMs ?? nowMs) + stopTimeoutMs - nowMs);
     if (this.objects.size === 0) await ended;
-    else if (this.isLost) await shutdown.mayPassOn(ended, ttlSeconds);
+    else if (this.state.phase === "lost") await shutdown.mayPassOn(ended, ttlSeconds);
     else if (!(await shutdown.workEndsWithin(owner, ended, leftMs)) && !caller.lifetime.aborted) {
       const remedy = "make the work stop when its signal is aborted, or raise stopTimeoutMs";
       const error = new ClientError(
@@ -203,14 +196,9 @@ export class HeldShard implements ShardOfKey {
       this.events.onGivenUp(this);
       await shutdown.mayPassOn(ended, ttlSeconds);
     }
-    this.isLost = true;
-    this.cancelTimer?.();
-    this.stop?.cancel();
+    this.state = { phase: "ended", reason };
+    drain?.cancel();
     this.forgetLease();
     this.events.onEnded(this);
-  }
-
-  private movedError(): ClientError {
-    return new ClientError("closed", `this process gives up a shard of ${this.host.view.subject}`);
   }
 }
