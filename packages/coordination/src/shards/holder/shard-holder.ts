@@ -31,8 +31,36 @@ export type HolderOptions = {
   readonly names: () => ReadonlySet<string>;
 };
 
-/** A process, once it has an ID. */
-type Parts = { readonly id: string; readonly holds: ShardHolds; readonly planner: Planner };
+/** This process among the holders of a name. It gets its ID with its first lease, and keeps it under later ones. */
+type Process = {
+  readonly id: string;
+  readonly holds: ShardHolds;
+  readonly planner: Planner;
+  /** As in a {@link ProcessRecord}; 0 until the view has shown its record. */
+  firstRevision: number;
+  /** Whether it has run for `settleMs`. */
+  isSettled: boolean;
+  /** When the planner must be asked again. */
+  planAtMs: number;
+};
+
+/** Whether the holder can write. A stop can come in each of these states. */
+type LeaseState =
+  /** It waits for its first lease. */
+  | { readonly phase: "starting"; readonly process: null }
+  /** It writes its record, the plan and its claims under this lease. */
+  | { readonly phase: "leased"; readonly process: Process; readonly lease: Lease }
+  /** Its lease has ended or is being revoked, so it wants no shards. */
+  | { readonly phase: "unleased"; readonly process: Process };
+
+/** How far a stop has come. `stoppedAtMs` is the time of the call of `stop`. */
+type StopState =
+  /** `stopping` ends the requests for a lease. */
+  | { readonly phase: "running"; readonly stopping: AbortController }
+  /** It takes no more shards, and serves each of its own until the plan names a successor, if there can be one. */
+  | { readonly phase: "awaiting-plan"; readonly stoppedAtMs: number }
+  /** It has waited long enough for that plan, and drains all shards. */
+  | { readonly phase: "leaving"; readonly stoppedAtMs: number };
 
 /** How long a write waits for the watch before it reads, and a stop for the next plan before it drains. */
 const watchMs = 250;
@@ -46,18 +74,11 @@ export class ShardHolder {
   private readonly host: Host;
   private readonly options: HolderOptions;
   private readonly resolveStopped: () => void;
-  private readonly stopping = new AbortController();
   /** Aborted when a stop has left no shard. */
   private readonly emptied = new AbortController();
-  private parts: Parts | null = null;
-  private lease: Lease | null = null;
-  private firstRevision = 0;
-  private stopMs = 0;
-  private isSettled = false;
-  /** Whether a stop has waited long enough for the plan that names the successors. */
-  private isLeaving = false;
-  /** When the planner must be asked again. */
-  private planAtMs = 0;
+  private leaseState: LeaseState = { phase: "starting", process: null };
+  private stopState: StopState;
+  /** Ends the present {@link sleep}, if there is one. */
   private wake = (): void => undefined;
   private readonly cleanUps: (() => void)[] = [];
 
@@ -67,35 +88,41 @@ export class ShardHolder {
     this.resolveStopped = resolve;
     this.host = host;
     this.options = options;
-    this.ended = this.run();
+    const stopping = new AbortController();
+    this.stopState = { phase: "running", stopping };
+    this.ended = this.run(stopping.signal);
   }
 
   get isStopping(): boolean {
-    return this.stopping.signal.aborted;
+    return this.stopState.phase !== "running";
   }
 
   /** Whether this process has a shard's hold, and its signal is not aborted. */
   holds(shard: string, token: number): boolean {
-    const held = this.parts?.holds.held.get(shard);
+    const held = this.leaseState.process?.holds.held.get(shard);
     return held?.token === token && held.isExclusive() && held.reason === null;
   }
 
   /** Call it when the list of keys has changed. */
   replan(): void {
-    this.planAtMs = 0;
+    const { process } = this.leaseState;
+    if (process !== null) process.planAtMs = 0;
     this.wake();
   }
 
   /** Begins the handover. */
   stop(): Promise<void> {
-    if (this.stopping.signal.aborted) return this.stopped;
-    this.stopMs = this.host.coordinator.clock.now();
-    this.stopping.abort();
+    const { stopState } = this;
+    if (stopState.phase !== "running") return this.stopped;
+    const { clock } = this.host.coordinator;
+    const stoppedAtMs = clock.now();
+    this.stopState = { phase: "awaiting-plan", stoppedAtMs };
+    stopState.stopping.abort();
     const leave = (): void => {
-      this.isLeaving = true;
+      this.stopState = { phase: "leaving", stoppedAtMs };
       this.follow();
     };
-    if (this.parts !== null) this.cleanUps.push(this.host.coordinator.clock.setTimer(leave, watchMs));
+    if (this.leaseState.phase !== "starting") this.cleanUps.push(clock.setTimer(leave, watchMs));
     this.follow();
     return this.stopped;
   }
@@ -103,14 +130,14 @@ export class ShardHolder {
   private get isDone(): boolean {
     return (
       this.host.coordinator.caller.lifetime.aborted ||
-      (this.stopping.signal.aborted && (this.parts?.holds.held.size ?? 0) === 0)
+      (this.isStopping && (this.leaseState.process?.holds.held.size ?? 0) === 0)
     );
   }
 
-  private async run(): Promise<void> {
+  private async run(stopping: AbortSignal): Promise<void> {
     const { coordinator, ttlSeconds } = this.host;
     const { leases, caller, clock, random } = coordinator;
-    const signal = AbortSignal.any([this.stopping.signal, caller.lifetime]);
+    const signal = AbortSignal.any([stopping, caller.lifetime]);
     let reported = "";
     const report = (cause: unknown): void => {
       const error = explain(cause, this.host.view.subject);
@@ -137,8 +164,9 @@ export class ShardHolder {
   /** A stop waits for the work of a lost shard like any other, although nothing is left to hand over. */
   private async awaitOutlived(): Promise<void> {
     const { coordinator, owner, stopTimeoutMs } = this.host;
-    const work = Array.from(this.parts?.holds.outlived ?? [], ({ workEnded }) => workEnded);
-    const leftMs = this.stopMs + stopTimeoutMs - coordinator.clock.now();
+    const work = Array.from(this.leaseState.process?.holds.outlived ?? [], ({ workEnded }) => workEnded);
+    const stoppedAtMs = this.stopState.phase === "running" ? 0 : this.stopState.stoppedAtMs;
+    const leftMs = stoppedAtMs + stopTimeoutMs - coordinator.clock.now();
     if (work.length > 0 && leftMs > 0)
       await coordinator.shutdown.workEndsWithin(owner, Promise.all(work), leftMs);
   }
@@ -151,20 +179,20 @@ export class ShardHolder {
   ): Promise<void> {
     const { coordinator, view } = this.host;
     const { clock, random } = coordinator;
-    const { holds } = (this.parts ??= this.begin(lease));
+    const process = this.leaseState.process ?? this.createProcess(lease);
+    this.leaseState = { phase: "leased", process, lease };
     const forget = onAbort(lease.signal, () => {
       const error = lostError(view.subject, lease.signal.reason);
-      if (holds.held.size > 0 && error.code === "lost") this.host.report(error);
+      if (process.holds.held.size > 0 && error.code === "lost") this.host.report(error);
       this.wake();
     });
     const signal = AbortSignal.any([lease.signal, this.emptied.signal]);
-    this.lease = lease;
     this.follow();
     for (let failures = 0; lease.isHeld() && !this.isDone;) {
       try {
         if (view.mirror.revision === 0) await this.awaitView(signal);
-        const writes = this.findWrites(lease);
-        if (writes.length === 0) await this.sleep(this.planAtMs - clock.now());
+        const writes = this.findWrites(process, lease);
+        if (writes.length === 0) await this.sleep(process.planAtMs - clock.now());
         else await this.commit(writes, signal);
         failures = 0;
         onSuccess();
@@ -174,7 +202,7 @@ export class ShardHolder {
       }
     }
     forget();
-    this.lease = null;
+    this.leaseState = { phase: "unleased", process };
     this.follow();
     // A lease that cannot be revoked expires.
     if (lease.isHeld()) await lease.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
@@ -188,7 +216,8 @@ export class ShardHolder {
       await mirror.sync(this.host.coordinator.caller.settings.requestTimeoutMs, signal);
   }
 
-  private begin(lease: Lease): Parts {
+  /** Gives this process its ID, and begins to follow the view and to take calls. */
+  private createProcess(lease: Lease): Process {
     const { host, options, cleanUps } = this;
     const { view, coordinator } = host;
     const { caller, clock } = coordinator;
@@ -197,15 +226,17 @@ export class ShardHolder {
     const holds = new ShardHolds(host, id, () => {
       if (this.isDone) this.emptied.abort();
       // A hold whose work is given up passes on in the background.
-      else if (this.stopping.signal.aborted && !holds.hasWork) this.resolveStopped();
+      else if (this.isStopping && !holds.hasWork) this.resolveStopped();
       this.wake();
     });
+    const planner = new Planner(host, id, options.names);
+    const process: Process = { id, holds, planner, firstRevision: 0, isSettled: false, planAtMs: 0 };
     const listener = (shards: readonly string[], hasPlanInputChanged: boolean): void => {
       if (hasPlanInputChanged) this.follow(shards);
       else holds.review(shards);
     };
     const settle = (): void => {
-      this.isSettled = true;
+      process.isSettled = true;
       this.wake();
     };
     view.listeners.add(listener);
@@ -217,25 +248,27 @@ export class ShardHolder {
       clock.setTimer(settle, Math.min(options.settleMs, timerMsMax)),
       onAbort(caller.lifetime, () => this.wake()),
     );
-    return { id, holds, planner: new Planner(host, id, options.names) };
+    return process;
   }
 
   /** Passes the plan on to the holds. */
   private follow(changed: readonly string[] = []): void {
-    const { parts, host } = this;
+    const { leaseState, host } = this;
+    const { process } = leaseState;
+    const lease = leaseState.phase === "leased" ? leaseState.lease : null;
     const hasSuccessor = [...host.view.processes.values()].some(
-      (one) => one.id !== parts?.id && !one.isClosing && one.mode === host.mode,
+      (one) => one.id !== process?.id && !one.isClosing && one.mode === host.mode,
     );
-    parts?.holds.want(this.findWanted(parts, hasSuccessor), changed, this.lease, {
+    process?.holds.want(this.findWanted(process, hasSuccessor), changed, lease, {
       isClosing: this.isStopping,
       hasSuccessor,
     });
     this.replan();
   }
 
-  private findWanted({ id, holds }: Parts, hasSuccessor: boolean): Set<string> {
+  private findWanted({ id, holds }: Process, hasSuccessor: boolean): Set<string> {
     const { view, mode } = this.host;
-    if (this.lease === null) return new Set();
+    if (this.leaseState.phase !== "leased") return new Set();
     // Without a plan, as after an operator has deleted it, nothing moves until there is the next one.
     const planned =
       view.plan === null
@@ -243,31 +276,31 @@ export class ShardHolder {
         : view.plan.mode === mode
           ? view.plannedFor(id)
           : new Set<string>();
-    if (!this.stopping.signal.aborted) return planned;
+    const { phase } = this.stopState;
+    if (phase === "running") return planned;
     // A shard is served until its successor is named.
     return new Set(
-      hasSuccessor && !this.isLeaving ? [...planned].filter((shard) => holds.held.has(shard)) : [],
+      hasSuccessor && phase === "awaiting-plan" ? [...planned].filter((shard) => holds.held.has(shard)) : [],
     );
   }
 
-  private findWrites(lease: Lease): Write[] {
+  private findWrites(process: Process, lease: Lease): Write[] {
     const { host, options } = this;
     const { view, coordinator, mode } = host;
-    const { id, holds, planner } = this.parts as Parts;
+    const { id, holds, planner, isSettled } = process;
     const stored = view.processes.get(id);
     const { address } = options.reception;
     // A process that nobody can call yet takes no shards.
-    if (address === "" && this.firstRevision === 0 && stored === undefined) {
-      this.planAtMs = Number.POSITIVE_INFINITY;
+    if (address === "" && process.firstRevision === 0 && stored === undefined) {
+      process.planAtMs = Number.POSITIVE_INFINITY;
       return [];
     }
-    this.firstRevision ||= stored?.firstRevision ?? 0;
-    const { isSettled } = this;
+    process.firstRevision ||= stored?.firstRevision ?? 0;
     const record: ProcessRecord = {
       ...{ replica: coordinator.replica, meta: options.meta, address, mode, firstRevision: 0 },
-      ...{ isSettled, isClosing: this.stopping.signal.aborted, blocked: holds.blockedKeys },
+      ...{ isSettled, isClosing: this.isStopping, blocked: holds.blockedKeys },
     };
-    const texts = [record, { ...record, firstRevision: this.firstRevision }].map((one) =>
+    const texts = [record, { ...record, firstRevision: process.firstRevision }].map((one) =>
       JSON.stringify(one),
     );
     if (stored?.lease !== lease.id || !texts.includes(stored.text))
@@ -277,9 +310,9 @@ export class ShardHolder {
           operations: [op.put(view.prefix + shardKeys.processes + id, texts[1] ?? "", { lease })],
         },
       ];
-    if (this.planAtMs <= coordinator.clock.now()) {
+    if (process.planAtMs <= coordinator.clock.now()) {
       const { write, againAtMs } = planner.step();
-      this.planAtMs = againAtMs;
+      process.planAtMs = againAtMs;
       if (write !== null) return [write];
     }
     return holds.writes(lease);
