@@ -272,7 +272,7 @@ assert.equal(await converted.read(({ cents }) => cents), 507);
 const tasks = JSON.stringify(await ask("machine", "get", "shop", "--tasks"));
 for (const text of ["timer/order 1", "timer/order 2", "timer/remind order 2", "the printer is off"]) assert.ok(tasks.includes(text), text);
 assert.ok(!tasks.includes("timer/canceled"));
-const logged = (await ask("machine", "log", "shop")).map(({ command, input }) => `${command} ${String(input).slice(0, 7)}`);
+const logged = (await ask("machine", "log", "shop", "--inputs")).map(({ command, input }) => `${command} ${String(input).slice(0, 7)}`);
 assert.deepEqual(["shuffle 1", "shuffle 2", "note yyyyyyy"].map((line) => logged.includes(line)), [false, true, true]);
 const handled = new Set();
 const effects = { receipt: ({ id }) => void handled.add(`receipt ${id}`), invoice: (id) => void handled.add(`invoice ${id}`) };
