@@ -493,3 +493,49 @@ for (const [stopTimeoutMs, expected] of [
       assert.deepEqual(events, expected);
     },
   );
+
+for (const methodMs of [0, 1500])
+  simulatedTest(
+    `stopTimeoutMs limits a close during an idle object's disposal, after a method of ${methodMs} ms in its shard`,
+    async (rig) => {
+      const { caller, wait } = await setUpRooms(rig);
+      const { client } = await caller();
+      const [idleKey, busyKey] = ["root", "leaf311"];
+      assert.equal(shardOf("hash", idleKey), shardOf("hash", busyKey));
+      const [disposing, disposed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const [working, closeBegun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const disposals: string[] = [];
+      const open = ({ key, signal }: ShardHold) => ({
+        touch: () => undefined,
+        async work() {
+          working.resolve();
+          await closeBegun.promise;
+          await wait(methodMs);
+          return signal.aborted;
+        },
+        async [Symbol.asyncDispose]() {
+          if (key === idleKey) disposing.resolve();
+          await (key === idleKey ? disposed.promise : wait(100));
+          disposals.push(key);
+        },
+      });
+      const shards = client.shards("rooms", open, {
+        idleMs: 200,
+        stopTimeoutMs: 500,
+        onError: () => undefined,
+      });
+      await shards.call(idleKey, "touch");
+      await disposing.promise;
+      const wasAborted = shards.call(busyKey, "work");
+      await working.promise;
+      const startMs = rig.clock.now();
+      const closed = client.close();
+      closeBegun.resolve();
+      await closed;
+      const delayMs = rig.clock.now() - startMs - methodMs;
+      disposed.resolve();
+      assert.ok(delayMs >= 500 && delayMs < 1000, `the close has taken ${delayMs} ms beyond the method`);
+      assert.equal(await wasAborted, false);
+      assert.equal(disposals[0], busyKey);
+    },
+  );

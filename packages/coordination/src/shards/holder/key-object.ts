@@ -104,21 +104,16 @@ export class KeyObject {
     this.owner = { parent: host.owner, stop: () => Promise.race([host.owner.stop(), this.ended]) };
   }
 
-  /** Whether a drain waits for it: it runs a call, or is opening or stopping. The `open` of a listed key may be its whole task. */
+  /** Whether it runs a call, or is opening. The `open` of a listed key may be its whole task, so that does not count. */
+  get isBusy(): boolean {
+    const { state } = this;
+    return state.phase === "opening" ? this.host.mode === "hash" : (this.calls?.loop ?? null) !== null;
+  }
+
+  /** Whether a drain waits for it: it is busy or stopping. */
   get isAwaited(): boolean {
     const { state } = this;
-    switch (state.phase) {
-      case "closed":
-      case "backing-off":
-        return false;
-      case "opening":
-        return this.host.mode === "hash" || state.cancellation.reason !== null;
-      case "open":
-        return state.calls.loop !== null || state.cancellation.reason !== null;
-      case "stopping":
-      case "disposing":
-        return true;
-    }
+    return this.isBusy || ("cancellation" in state && state.cancellation.reason !== null);
   }
 
   /** Whether no further call may wait. */

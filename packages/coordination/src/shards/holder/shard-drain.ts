@@ -46,13 +46,15 @@ export class ShardDrain {
     return this.stop?.atMs ?? null;
   }
 
-  /** Stops the objects once no key is awaited, and closes the shard once no object is left. Call it at the start, and when a key is quiet. */
+  /** Stops the objects once no key is busy, and closes the shard once no object is left. Call it at the start, and when a key is quiet. */
   advance(): void {
-    while (this.awaited.at(-1)?.isAwaited === false) this.awaited.pop();
+    // The signal of an object that was closed as idle is already aborted, so its work must not delay the start of `stopTimeoutMs`.
+    const condition = this.stop === null ? "isBusy" : "isAwaited";
+    while (this.awaited.at(-1)?.[condition] === false) this.awaited.pop();
     if (this.awaited.length > 0) return;
     const { shard } = this;
     const objects = [...shard.objects.values()];
-    this.awaited = objects.filter(({ isAwaited }) => isAwaited);
+    this.awaited = objects.filter((object) => object[condition]);
     if (this.awaited.length > 0) return;
     const reason = this.movedError();
     this.awaited = objects.filter((object) => object.stop(reason));
