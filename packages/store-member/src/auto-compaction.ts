@@ -29,7 +29,8 @@ export type AutoCompaction = (
   /**
    * Also compacts by bytes. A mode's retention holds until three quarters of the quota are used. From there, and always in the mode
    * `off`, the history is limited to between an eighth and a quarter of the room below the quota. On a nearly full volume it is compacted
-   * to the last few megabytes, and completely before the cluster rejects writes for lack of that room.
+   * to the last few megabytes, and completely before the cluster rejects writes for lack of that room. While any
+   * member lacks room, the history is also compacted if deleted values take much of the store.
    * A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
    * as in etcd.
    */
@@ -61,6 +62,9 @@ const historyShare = 1 / 32;
 const historyBytesMin = 8 * 1024 * 1024;
 /** A volume counts as nearly full below so many times that much room, which leaves time for a compaction to take effect. */
 const roomPerHistoryByte = 24;
+/** Deleted values are compacted for a single member only if they take this share of the store, which is well above the estimate's error. */
+const obsoleteShareMin = 1 / 16;
+const obsoleteEveryMs = 1000;
 
 /** With `nearQuota`: what watches keep of the history, however little room the live data leave. */
 const nearQuotaBytesMin = 1024 * 1024;
@@ -93,6 +97,8 @@ export class AutoCompactor {
   private readonly isOnQuota: boolean;
   /** Since when this revision has lacked room under an alarm. */
   private stuck: Sample = { revision: 0, atMs: 0 };
+  /** The latest revision that was measured while a member lacked room, and whether its history is worth compacting. */
+  private measured: { readonly revision: number; readonly isObsolete: boolean } | null = null;
   private isReclaiming = false;
   private isStopped = false;
 
@@ -118,6 +124,7 @@ export class AutoCompactor {
       this.every(revisionEveryMs, () => this.checkCount());
     }
     if (this.isOnQuota) this.every(alarmEveryMs, () => this.checkAlarms());
+    if (this.isOnQuota) this.every(obsoleteEveryMs, () => this.checkObsolete());
   }
 
   /** Called inside the store. Commits are frequent enough: the less room is left, the smaller they are. */
@@ -193,14 +200,35 @@ export class AutoCompactor {
 
   /** What a nearly full volume keeps of the history, if `newBytes` exceed that; otherwise null. */
   private outgrownVolumeBytes(newBytes: number): number | null {
-    const { diskSpace, spaceGate } = this.member;
+    const { spaceGate } = this.member;
     if (spaceGate.isOpen()) return null;
-    const keptBytes = Math.min(
-      historyBytesMin,
-      ...diskSpace.volumes.map(({ totalBytes }) => totalBytes * historyShare),
-    );
+    const keptBytes = this.volumeKeptBytes;
     const isOutgrown = newBytes > keptBytes && !spaceGate.admit("history", keptBytes * roomPerHistoryByte);
     return isOutgrown ? keptBytes : null;
+  }
+
+  private get volumeKeptBytes(): number {
+    const { volumes } = this.member.diskSpace;
+    return Math.min(historyBytesMin, ...volumes.map(({ totalBytes }) => totalBytes * historyShare));
+  }
+
+  /**
+   * {@link checkBytes} counts written bytes, so it frees deleted values only after further writes. Those may never come, while a member is
+   * full or has no room for the snapshot that it needs. The leader acts for it, one check after the measurement so that watches can follow.
+   */
+  private checkObsolete(): void {
+    const { member, store, measured } = this;
+    const { levels } = member.diskSpace;
+    this.measured = null;
+    if (!member.isLeader || member.members().every(({ id }) => levels.of(id) === "enough")) return;
+    if (measured?.isObsolete === true) this.compact(measured.revision);
+    else if (measured?.revision === store.revision) this.measured = measured;
+    else {
+      // Two marks' worth of history is what `checkBytes` leaves.
+      const bytesMax = Math.max(2 * this.volumeKeptBytes, obsoleteShareMin * store.usedBytes());
+      const isObsolete = store.measureHistory(({ obsoleteBytes }) => obsoleteBytes) > bytesMax;
+      this.measured = { revision: store.revision, isObsolete };
+    }
   }
 
   /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */

@@ -64,3 +64,20 @@ for (const valueBytes of [300, 5000])
       0,
     );
   });
+
+for (const valueBytes of [300, 5000])
+  test(`history: deleted values of ${valueBytes} bytes are obsolete until they are compacted`, () => {
+    const driver = new Driver();
+    const obsoleteShare = (): number =>
+      driver.store.measureHistory((history) => history.obsoleteBytes) / (400 * valueBytes);
+    for (const prefix of ["a", "b"])
+      for (let at = 0; at < 400; at++) driver.put(`${prefix}${at}`, "x".repeat(valueBytes));
+    assert.equal(obsoleteShare(), 0);
+    driver.compact(driver.store.revision);
+    driver.delete("a", "b");
+    assert.ok(Math.abs(obsoleteShare() - 1) < 0.15, `${obsoleteShare()}`);
+    driver.compact(driver.store.revision);
+    assert.equal(obsoleteShare(), 0);
+    driver.compactFully();
+    assert.equal(obsoleteShare(), 0);
+  });

@@ -174,6 +174,65 @@ test(
     ),
 );
 
+for (const restarts of [false, true])
+  test(
+    `full volumes: a deletion${restarts ? " before a restart" : ""} is compacted for the only member that lacks room for its snapshot`,
+    options,
+    () =>
+      simulate(
+        async ({ round, user, all, leader, followers: [absent = assert.fail(), other = assert.fail()] }) => {
+          await absent.stop("kill");
+          for (let key = 0; key < 70; key++)
+            assert.equal((await user.put(`fill/${key}`, 8192, leader)).kind, "ok");
+          // Without room, the leader compacts its log beyond the absent member's last entry.
+          await whileFilled(round, [leader, other], { appetite: "sudden", leftBytes: 64 * 1024 }, () =>
+            round.sleep(3000),
+          );
+          await user.deleteFill(leader);
+          if (restarts) await Promise.all([leader, other].map((machine) => machine.stop("gracefully")));
+          for (const machine of restarts ? all : [absent]) machine.start();
+          await user.expectWrites("XF5", [absent]);
+        },
+        ["auto-compaction-on-quota"],
+      ),
+  );
+
+test("full volumes: a deletion is compacted for the only member that is full", options, () =>
+  simulate(
+    async ({ round, user, leader, followers: [full = assert.fail()], untilFull }) => {
+      for (let key = 0; key < 40; key++) await user.put(`fill/${key}`, 8192, leader);
+      // The second time takes what the member has freed.
+      for (let times = 0; times < 2; times++) {
+        infrastructureOf(round.testbed).fillVolume(full, 64 * 1024);
+        await round.sleep(3000);
+      }
+      await untilFull([full]);
+      await user.deleteFill(leader);
+      await user.expectWrites("XF5", [full]);
+    },
+    ["auto-compaction-on-quota"],
+  ),
+);
+
+test("full volumes: one full member does not cost the others a short history", options, () =>
+  simulate(
+    async ({ round, user, leader, followers: [full = assert.fail()], untilFull }) => {
+      const client = round.client(round.startApplication("reader"), "root", {
+        endpoints: [leader.clientUrl],
+      });
+      for (let key = 0; key < 20; key++) await user.put(`fill/${key}`, 8192, leader);
+      await whileFilled(round, [full], greedy, async () => {
+        await untilFull([full]);
+        const { revision } = await client.put("kept", "old");
+        await client.delete("kept");
+        await round.sleep(5000);
+        assert.equal((await client.get("kept", { revision }))?.text(), "old");
+      });
+    },
+    ["auto-compaction-on-quota"],
+  ),
+);
+
 test("full volumes: members with a little room, too little for writes, compact a deletion", options, () =>
   simulate(
     async ({ round, user, all, leader }) => {

@@ -8,6 +8,9 @@
 
 import { isSkipped, type ReadableKeys } from "./key-space.ts";
 
+/** The versions that {@link History.obsoleteBytes} examines. */
+const sampleCount = 64;
+
 export class History {
   private readonly keys: ReadableKeys;
 
@@ -20,6 +23,27 @@ export class History {
     return this.keys.reader.log.bytesFrom(this.firstSequence);
   }
 
+  /**
+   * Estimates the bytes that a compaction of all history would free: those of replaced and deleted values. A deletion adds little to
+   * {@link bytes}, however large its values were. The estimate moves in steps of a 64th of all stored versions.
+   */
+  get obsoleteBytes(): number {
+    const { reader, compactRevision } = this.keys;
+    const { log, index } = reader;
+    const stepBytes = log.bytesFrom(0) / sampleCount;
+    let bytes = 0;
+    for (let at = 0.5; at < sampleCount; at++) {
+      const record = log.seek(this.sequenceBeforeBytes(at * stepBytes, 0));
+      if (record === null) continue;
+      const { sequence } = record;
+      const entry = index.get(record.key());
+      if (entry === null || entry.sequence === sequence) continue;
+      // An earlier version is already compacted, and about to be removed.
+      if (sequence >= reader.sequenceAt(entry, compactRevision)) bytes += stepBytes;
+    }
+    return bytes;
+  }
+
   /** The revision that `count` revisions with changes have followed; 0 if the history is shorter. */
   revisionBefore(count: number): number {
     const { reader, revision, compactRevision } = this.keys;
@@ -29,13 +53,7 @@ export class History {
   /** The latest revision that at least so many bytes of versions have followed; 0 if the history is shorter. */
   revisionBeforeBytes(bytes: number): number {
     const { log } = this.keys.reader;
-    let [low, high] = [this.firstSequence, log.nextSequence];
-    while (high - low > 1) {
-      const middle = Math.floor((low + high) / 2);
-      if (log.bytesFrom(middle) >= bytes) low = middle;
-      else high = middle;
-    }
-    const first = log.seek(low);
+    const first = log.seek(this.sequenceBeforeBytes(bytes, this.firstSequence));
     return first === null ? 0 : log.countBack(first.modRevision - 1, 0, this.keys.compactRevision);
   }
 
@@ -45,6 +63,18 @@ export class History {
     return isSkipped(keys, revision)
       ? keys.reader.log.countBack(revision, 0, keys.compactRevision)
       : revision;
+  }
+
+  /** The highest sequence number from which on the versions take at least `bytes`, but not below `lowest`. */
+  private sequenceBeforeBytes(bytes: number, lowest: number): number {
+    const { log } = this.keys.reader;
+    let [low, high] = [lowest, log.nextSequence];
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (log.bytesFrom(middle) >= bytes) low = middle;
+      else high = middle;
+    }
+    return low;
   }
 
   private get firstSequence(): number {
