@@ -220,7 +220,7 @@ export {
 export { JsonError } from "./json-error.ts";
 export { fromJson, fromJsonText, parseJson } from "./json-input.ts";
 export { type JsonObject, type JsonValue, toJson, toJsonText } from "./json-output.ts";
-export { keptRevisionsMetadata } from "./kept-revisions.ts";
+export { keptRevisionsMetadata, rootLoginMetadata } from "./own-metadata.ts";
 export { lostBatchesOperand, lostRevisionOperand } from "./lost-revision.ts";
 export {
   decode,

@@ -23,7 +23,7 @@ function expose(server: TestServer): void {
 }
 
 function withPassword(password: string) {
-  return { metadata: { authorization: `Basic ${btoa(`root:${password}`)}` } };
+  return { metadata: { "quorate-root-login": `Basic ${btoa(`root:${password}`)}` } };
 }
 
 /** A server whose data are older than its root password. */

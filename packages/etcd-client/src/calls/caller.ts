@@ -14,6 +14,7 @@ import {
   leaseService,
   type Method,
   type PutResponse,
+  rootLoginMetadata,
   registryService,
 } from "@quorate/etcd-api";
 import { Deadline, deadlineClock, pause } from "@quorate/foundation";
@@ -378,7 +379,8 @@ export class Caller {
     const isEnabling =
       method.path === authService.methods.authEnable.path && this.settings.credentials?.username === "root";
     const authorization = isEnabling ? this.basicAuthorization() : this.passwordFor(method);
-    return authorization === null ? metadata : { ...metadata, authorization };
+    if (authorization === null) return metadata;
+    return { ...metadata, [isEnabling ? rootLoginMetadata : "authorization"]: authorization };
   }
 
   /** Records that a server rejected a stream's token. */

@@ -35,11 +35,11 @@ export function splitCredentials(credentials: string): readonly [string, string]
   return [credentials.slice(0, colon), credentials.slice(colon + 1)];
 }
 
-/** The `name:password` in a request's `authorization: Basic …`, or null. */
-export function basicCredentialsOf(context: CallContext): string | null {
+/** The `name:password` in a request's `authorization: Basic …`, or in other such metadata; null if there is none. */
+export function basicCredentialsOf(context: CallContext, name = "authorization"): string | null {
   // A browser may add this header automatically to a request that another site makes to the gateway.
   if (context.via === "gateway") return null;
-  const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
+  const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata(name) ?? "") ?? [];
   const credentials = Buffer.from(encoded ?? "", "base64").toString();
   return credentials.includes(":") ? credentials : null;
 }

@@ -3,6 +3,7 @@
  * `auth/client-ports.ts`.
  */
 
+import { rootLoginMetadata } from "@quorate/etcd-api";
 import { MemberError } from "@quorate/member";
 import { describeMember, settingName } from "@quorate/member/terms";
 import { type CallContext, RpcCode, RpcError } from "@quorate/rpc";
@@ -35,7 +36,7 @@ export class AuthSwitch {
     const { access, login, settings } = this.core;
     const { rootPassword } = settings;
     const closed = context.isTrusted === true ? null : access.ports.error;
-    const [user, password] = splitCredentials(basicCredentialsOf(context) ?? ":");
+    const [user, password] = splitCredentials(basicCredentialsOf(context, rootLoginMetadata) ?? ":");
     if (access.view.enabled || typeof rootPassword !== "string" || user !== name) {
       if (closed !== null) throw closed;
       return;
