@@ -230,9 +230,10 @@ test("the list, the metrics and the doctor report IDs at their limit, and the do
   assert.equal(found?.title, "the command IDs of the machine shop have reached their limit");
 
   const [, command = ""] = /: quorate (.*)$/.exec(found.remedy.at(-1) ?? "") ?? [];
-  assert.match((await run(...command.split(" "))).stderr, /add --yes/);
-  assert.match((await run(...command.split(" "), "--yes", "--percent=0")).stderr, /from 1 to 100/);
-  const { stdout } = await run(...command.split(" "), "--yes");
+  const free = (...flags: string[]) => run(...command.split(" "), "--command-timeout=60s", ...flags);
+  assert.match((await free()).stderr, /add --yes/);
+  assert.match((await free("--yes", "--percent=0")).stderr, /from 1 to 100/);
+  const { stdout } = await free("--yes");
   assert.match(stdout, /^Freed 34 of the 67 IDs of shop .*\n.* will run again\.\n$/);
   // The replica learns of it from its watch, for which a read waits.
   await shop.read(() => null);

@@ -105,14 +105,16 @@ test("shop: through kills, a deploy and a rollback, each order ends once, and ea
   const { folder, replicas, at, leadership } = deployment;
   const release = buildRelease(example, folder, "shop.ts", edited);
   const load = startLoad(context, deployment);
-  const reach = (check: () => boolean) => Promise.race([load.ended, until(check)]);
+  const reach = (check: () => boolean | Promise<boolean>) => Promise.race([load.ended, until(check)]);
   /** Waits for the expiry of an order that is placed after the call. */
   const step = (first = load.orders) => reach(() => lastExpired >= first);
   const hasMail = (text: string): boolean => mailer.sent.values().some((mail) => mail.text.endsWith(text));
+  const read = async ({ url }: { url: string }) => (await (await fetch(`${url}/orders`)).json()) as Order[];
+  const isExpiredByEdited = ({ events }: Order): boolean => events[1]?.[2] === 2;
 
   for (let left = isDrill ? 10 : 1; left > 0; left--) await step();
   const killsFromMs = Date.now();
-  // The newest replica runs the timers and effects, so the kills alternate between it and the leader.
+  // The newest replica inherits the tasks of those that are gone, so the kills alternate between it and the leader.
   let newest = at(0);
   for (let kill = 0; kill < kills; kill++) {
     const victim = kill % 2 === 0 ? at((await leadership()).leader) : newest;
@@ -133,14 +135,14 @@ test("shop: through kills, a deploy and a rollback, each order ends once, and ea
       await replica.start(code);
       await step();
     }
-    await reach(() => hasMail("thanks"));
+    // A replica runs the timers and effects of the orders that it has taken.
+    await reach(async () => hasMail("thanks") && (await read(at(0))).some(isExpiredByEdited));
   }
   load.isStopped = true;
   await load.ended;
   const tasks = () => quorate(["machine", "get", "shop", "--tasks", "-w", "json"], at(0).dataDir);
   await until(async () => !/(timer|effect)\//.test(await tasks()) || (await delay(500, false)));
 
-  const read = async ({ url }: { url: string }) => (await (await fetch(`${url}/orders`)).json()) as Order[];
   const [orders = [], ...others] = await Promise.all(replicas.map(read));
   for (const other of others) assert.deepEqual(other, orders);
   assert.equal(orders.length, load.orders);
@@ -167,10 +169,7 @@ test("shop: through kills, a deploy and a rollback, each order ends once, and ea
   }
   const mailed = [...mailer.sent.values()].map(({ to }) => to.replace("@example.org", ""));
   assert.deepEqual(mailed.sort(), [...load.paid].sort());
-  assert.ok(
-    orders.some(({ events }) => events[1]?.[2] === 2),
-    "the edited code has fired no timer",
-  );
+  assert.ok(orders.some(isExpiredByEdited), "the edited code has fired no timer");
 
   const { paid, tooLate } = load;
   context.diagnostic(
