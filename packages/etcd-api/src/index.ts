@@ -220,7 +220,6 @@ export {
 export { JsonError } from "./json-error.ts";
 export { fromJson, fromJsonText, parseJson } from "./json-input.ts";
 export { type JsonObject, type JsonValue, toJson, toJsonText } from "./json-output.ts";
-export { keptRevisionsMetadata, rootLoginMetadata } from "./own-metadata.ts";
 export { lostBatchesOperand, lostRevisionOperand } from "./lost-revision.ts";
 export {
   decode,
@@ -231,6 +230,7 @@ export {
   type LongForm,
   type MessageType,
 } from "./message-type.ts";
+export { keptRevisionsMetadata, rootLoginMetadata } from "./own-metadata.ts";
 export { readOnlyPaths } from "./read-only-methods.ts";
 export { untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";

@@ -14,8 +14,8 @@ import {
   leaseService,
   type Method,
   type PutResponse,
-  rootLoginMetadata,
   registryService,
+  rootLoginMetadata,
 } from "@quorate/etcd-api";
 import { Deadline, deadlineClock, pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
