@@ -444,9 +444,14 @@ describe("commands on a dedicated member", () => {
         initial: {},
         commands: {
           wait: (_, __: undefined, { setTimer }) => setTimer("t", { afterMs: 3_600_000, command: "wait" }),
+          arm: (_, __: undefined, { setTimer }) => setTimer("f", { afterMs: 0, command: "fail" }),
+          fail: () => assert.fail("always"),
         },
       }),
+      { onError: () => undefined },
     );
+    await machine.propose("arm");
+    await shell.eventually("machine get a --tasks", /always/);
     // Values for placeholders, and flags that keep a command's run short.
     const fill = async (command: string): Promise<string> =>
       command
@@ -455,6 +460,7 @@ describe("commands on a dedicated member", () => {
         .replace(/ ID$/, ` ${members[0].id}`)
         .replace(/BACKUP|DATA_DIR\S+/, backup)
         .replace(/TASK$/, await machine.propose("wait").then(() => "timer/t"))
+        .replace("COMMAND_OR_EFFECT", "fail")
         .replace("ARCHIVE", archive)
         .replace("NEW_DIR", join(dir, randomBytes(4).toString("hex")))
         .replace("REVISION", revisionIn(await shell.ok("put k v -w fields")))

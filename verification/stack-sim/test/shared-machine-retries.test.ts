@@ -18,8 +18,9 @@ test("shared machine: a broken replica whose clock is ahead does not keep the re
         initial: {},
         commands: {
           send: (_, __: undefined, { emit }) => emit("mail", ""),
-          set: (_, __: undefined, { setTimer }) => setTimer("t", { afterMs: 0, command: "ring", input: "" }),
-          ring: (_, __: string) => run("timer"),
+          set: (_, __: undefined, { setTimer }) =>
+            setTimer("t", { afterMs: 0, command: "ring", input: "timer" }),
+          ring: (_, kind: string) => run(kind),
         },
       });
       const replica = start(name);
@@ -36,9 +37,7 @@ test("shared machine: a broken replica whose clock is ahead does not keep the re
       await sleep(300_000);
       assert.deepEqual(
         runs.splice(0),
-        Array(4)
-          .fill([`broken ${kind}`, `healthy ${kind}`])
-          .flat(),
+        Array.from({ length: 4 }, () => [`broken ${kind}`, `healthy ${kind}`]).flat(),
       );
     }
   }));
